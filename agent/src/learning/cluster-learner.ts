@@ -1,6 +1,10 @@
-// Implements learning in a cluster, where proposals are objects on the API server. A learned path is buffered until its
-// namespace is known to be selected for learning, the pod's workload is verified, and the path is written to the
-// proposal. The details of the path's execs then go to the controller, as an observation for the proposal's status.
+// Implements learning in a cluster, where proposals are objects on the API server. When a container starts a new
+// program, the program's path waits in a buffer until three things have happened:
+// 1. The agent knows that the namespace is selected for learning.
+// 2. The agent has verified which workload owns the pod.
+// 3. The agent has written the path into the proposal.
+// The agent then tells the controller how often and by which callers the program was started, and the controller writes
+// that into the proposal's status.
 
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { learnedOrigin } from '@runtime-enforcer/api/learning/hook-command';
@@ -82,21 +86,27 @@ class ClusterOutput implements LearningOutput {
   readonly #writer: ProposalWriter;
   readonly #queue: WorkQueue;
 
-  /** For each namespace, whether it is selected for learning. A terminating namespace never is. */
+  /** Whether learning is enabled in each namespace. The value is always false for a terminating namespace. */
   readonly #selectedNamespaces: ObjectStore<boolean>;
   readonly #namespaceWatch: Reflector;
-  /** For each proposal that has the promote label, whether the label's value asks for promotion. */
+  /**
+   * The proposals that have the label with which a user requests promotion. The value is true if the label names a
+   * valid mode, which is `monitor` or `protect`.
+   */
   readonly #markedProposals: ObjectStore<boolean>;
   readonly #promotionWatch: Reflector;
 
   /**
-   * For each container, the buffered paths that have changed and must be processed, or `all`. Without this list, each
-   * new path would cause a pass over all buffered paths of its container.
+   * The learned paths that have new execs and wait to be processed, by container. `all` stands for every buffered path
+   * of the container. The map avoids going through a container's whole buffer each time that one path is added.
    */
   readonly #dirty = new Map<Track, Set<ExecutablePath> | 'all'>();
-  /** The ids of the containers whose running programs have been read, or are queued for it. */
+  /** The IDs of the containers for which the agent has listed the running processes, or has queued that listing. */
   readonly #snapshotIds = new Set<string>();
-  /** The last queued read of running programs. The reads are chained so that one container is read at a time. */
+  /**
+   * Resolves when the agent has listed the processes of all queued containers. Each listing is chained to this promise,
+   * so that the agent reads only one container at a time.
+   */
   #snapshotReading = Promise.resolve();
   /** The containers for which the commands of probes and lifecycle hooks have already been resolved to paths. */
   readonly #withResolvedCommands = new WeakSet<Track>();
@@ -186,8 +196,9 @@ class ClusterOutput implements LearningOutput {
     ]);
     if (this.#isSynced) for (const [track, paths] of this.#dirty) this.#reconcile(track, paths);
     await this.#writer.stop();
-    // Stopping the writer has added the last paths to the proposals. A path's execs are recorded for the controller
-    // only after the path is in its proposal, so process the buffered paths once more.
+    // `#writer.stop()` has just written the last paths into the proposals. The agent reports a path's execs to the
+    // controller only once the path is in its proposal. So go through the buffered paths again, or the execs of those
+    // last paths would be lost.
     for (const track of this.#tracks.all()) this.#reconcile(track, 'all');
     this.#options.counters.add('learned_paths_lost', this.#tracks.pending);
     this.#recorder.stop();
@@ -200,8 +211,8 @@ class ClusterOutput implements LearningOutput {
       this.#options.counters.add('learned_paths_refused');
       return;
     }
-    // Repeats are read from the kernel with a delay. Ignore those from before the proposal was deleted, or they would
-    // recreate the proposal that a user has just removed.
+    // The agent reads the counts of repeated execs from the kernel with a delay. Ignore the repeats that happened
+    // before a user deleted the proposal, because adding them would create the proposal again.
     if (kind === 'repeat' && execs.lastMs < track.proposalDeletedMs) return;
     if (!this.#tracks.add(track, path, execs)) return;
     const paths = this.#dirty.get(track) ?? new Set();
@@ -265,14 +276,16 @@ class ClusterOutput implements LearningOutput {
   #onProposalDeleted(key: string, readAtMs: number): void {
     const { now = Date.now } = this.#options;
     this.#recorder.forget(key);
-    // Record the time of the deletion, so that repeats of earlier execs do not recreate the proposal. Skip the
-    // containers that started after the proposal was last read, because they added nothing to the deleted proposal.
+    // Record when the proposal was deleted. Repeated execs from before that time are then ignored, and do not create
+    // the proposal again. A container that started after the agent last saw the proposal has added nothing to it, so
+    // none of that container's execs are ignored.
     for (const track of this.#tracks.ofProposal(key))
       if (track.createdMs <= readAtMs) track.proposalDeletedMs = now();
   }
 
   /**
-   * Processes buffered paths for up to `SLICE_MS`. If the time runs out, returns 0, so that the queue calls it again.
+   * Passes the buffered paths that have changed on to their proposals, and stops after `SLICE_MS`. If the time has run
+   * out, it returns a delay of 0, which makes the work queue call this method again at once.
    */
   async #reconcileSlice(): Promise<number | undefined> {
     await nextTurn();
@@ -338,8 +351,9 @@ class ClusterOutput implements LearningOutput {
   #reconcilePath(track: Track, target: Target, path: ExecutablePath, execs: PendingExecs): void {
     const { containerName, namespace } = track;
     const isHostFile = execs.foreignRoot === true;
-    // Two cases add no path to the proposal: a file of the host, which is never put on an allow-list, and an update
-    // with a count of 0, which only adds details to an existing observation.
+    // In two cases there is no path to add to the proposal. A file of the host is never put on an allow-list. And
+    // `execs.count` is 0 if nothing was executed, and the agent only has further details about a known program, such as
+    // the libraries that it has loaded.
     const addsNoPath = isHostFile || execs.count === 0;
     const offer = addsNoPath
       ? this.#writer.stateOf(namespace, target.name)
@@ -354,9 +368,9 @@ class ClusterOutput implements LearningOutput {
     if (offer === 'refused') this.#options.counters.add('learned_paths_refused');
     if (offer === 'stopped') return;
 
-    // The path is not stored in the allow-list, because it is a host file, matches a pattern, or did not fit. A
-    // container can run any number of such paths, so report only a few to the controller. Reporting a path that did not
-    // fit is how the controller learns that the proposal is full.
+    // This path is not on the proposal's allow-list: it is a file of the host, a pattern already covers it, or the
+    // proposal is full. A container can run any number of such paths, so report only the first few to the controller.
+    // Those few are needed, because the controller learns from them that a proposal is full.
     if (isHostFile || offer !== 'listed') {
       const samples = track.samples[offer === 'listed' ? 'host' : offer];
       if (samples.size < MAX_SAMPLES) samples.add(path);

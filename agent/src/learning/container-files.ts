@@ -23,8 +23,8 @@ export interface ContainerFiles {
   /** Records an exec. If the caller was running a script that can be identified, returns the path of that script. */
   addExec(event: ExecEvent, path: string): string | undefined;
   /**
-   * Records the use of a library or an interpreter. Returns undefined if that adds nothing new, so that a container
-   * which loads many files causes no further work.
+   * Records that the container has loaded a library or an interpreter, and returns what must be added to the proposal.
+   * Returns undefined if there is nothing to add, for example because the file is already recorded.
    */
   addLoad(event: ExecEvent): ObservedLoads | undefined;
 }

@@ -17,7 +17,8 @@ const MAX_TRACKS = 8_192;
 /** The maximum number of buffered paths for one container. */
 const MAX_PENDING = 4 * MAX_LEARNED_PATHS;
 /**
- * The maximum total length of the buffered paths and their details. They pile up while the API server is unavailable.
+ * The maximum number of characters that the buffers of all containers may hold, counting the learned paths and details
+ * such as their callers. A limit is needed because the buffers keep growing while the API server is unavailable.
  */
 const MAX_CHARACTERS = 16 * 1024 * 1024;
 
@@ -42,8 +43,9 @@ export interface Track extends Pick<BoundContainer, 'pid' | 'mountNamespace' | '
   /** The learned paths that are not yet known to be in a proposal. */
   readonly pending: Map<ExecutablePath, PendingExecs>;
   /**
-   * The few paths that are reported to the controller although the allow-list does not store them: files of the host,
-   * paths that match a pattern, and paths that did not fit.
+   * Learned paths that are not on the proposal's allow-list, but that the agent still reports to the controller as
+   * examples. They are files of the host (`host`), paths that a pattern already covers (`matched`), and paths for which
+   * the proposal had no room (`refused`).
    */
   readonly samples: Readonly<Record<'host' | 'matched' | 'refused', Set<ExecutablePath>>>;
   /** Whether the container is permanently excluded from learning, for example because its workload is unsupported. */
@@ -60,8 +62,8 @@ export interface ContainerTracks {
   of(container: BoundContainer): Track | undefined;
   get(containerId: string): Track | undefined;
   /**
-   * Buffers the execs of a path. Returns false if the container is excluded, or if a limit is reached, in which case
-   * the path is counted as lost.
+   * Adds the execs of a path to a container's buffer. Returns false if the container is excluded from learning. Also
+   * returns false if a size limit is reached, and then counts the path in the metric of lost paths.
    */
   add(track: Track, path: ExecutablePath, execs: Execs): boolean;
   drop(track: Track, path: ExecutablePath): void;
@@ -70,7 +72,10 @@ export interface ContainerTracks {
   assign(track: Track, proposal: string): void;
   ofProposal(proposal: string): Track[];
   all(): Iterable<Track>;
-  /** Deletes the empty buffers of the containers that are not in `presentIds`. */
+  /**
+   * Deletes the buffers of containers that have ended, except for buffers that still hold paths.
+   * @param presentIds the IDs of the containers that still exist
+   */
   retain(presentIds: ReadonlySet<string>): void;
   keysInUse(): { readonly pods: ReadonlySet<string>; readonly proposals: ReadonlySet<string> };
   readonly size: number;
@@ -199,8 +204,8 @@ function sizeOf(path: ExecutablePath, { callers, shellStarts, loads }: ExecTrait
 }
 
 /**
- * Returns whether a pod belongs to a Job or CronJob. If an operator controls the Job, the workload is the operator's
- * resource, and the Job appears only in `alias`.
+ * Returns whether a pod belongs to a Job or CronJob. If an operator's custom resource owns the Job, `kind` is the kind
+ * of that resource and `alias` names the Job, so both are checked.
  */
 function isOfJob({ kind, alias }: PodWorkload): boolean {
   return [kind, alias?.kind].some((each) => each === 'Job' || each === 'CronJob');

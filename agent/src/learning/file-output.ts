@@ -40,7 +40,10 @@ const RETRY_MS = 5_000;
 const MAX_PROPOSALS = 2_000;
 /** The maximum number of distinct execs that wait to be written to one proposal. */
 const MAX_PENDING = 4 * MAX_LEARNED_PATHS;
-/** How long new paths are refused for a full proposal, before its file is read again to see whether there is room. */
+/**
+ * After the agent has found a proposal full, it drops new paths for this long. It then reads the proposal's file again,
+ * to see whether a user has made room.
+ */
 const FULL_CACHE_MS = 30_000;
 
 export interface FileOutputOptions {
@@ -193,7 +196,8 @@ export function createFileOutput(options: FileOutputOptions): LearningOutput {
         firstSeen: known?.firstSeen ?? new Date(firstMs).toISOString(),
         lastSeen: new Date(lastMs).toISOString(),
       });
-      // A full proposal gets no new paths, only new counts, so its write can wait as long as for repeated execs.
+      // If the proposal is full, the write can only raise the counts of paths that are already listed. That is not
+      // urgent, so use the longer delay of repeated execs.
       queue.addAfter(proposal.key, WRITE_DELAY_MS[isFull ? 'repeat' : kind]);
     },
     isLearning: (containerId) => containers.get(containerId) !== undefined,

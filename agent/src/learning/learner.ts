@@ -1,5 +1,6 @@
-// Learns which programs containers start. It combines the kernel's events with the kernel's counters of repeats, and
-// passes the result to an output, which writes proposals either to files or to the API server.
+// Learns which programs containers start. The kernel sends an event for the first exec of a program, and only counts
+// the later execs. This file combines the events with those counts. It passes the result to a `LearningOutput`, which
+// writes proposals either to files or to the API server.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { toObservedCaller, type ReportedCall } from '@runtime-enforcer/api/learning/callers';
@@ -28,8 +29,8 @@ import type { LearningOutput, Execs } from './learning-output.ts';
 import { createProcessSampler, readOwnProcesses, type SamplerTimings } from './process-sampler.ts';
 
 /**
- * The maximum number of execs whose repeats are counted on this node. `MAX_FOLLOWED_CHARACTERS` limits the total length
- * of their paths.
+ * The maximum number of distinct execs on this node for which the agent counts how often they are repeated. The agent
+ * keeps the path of each such exec, and `MAX_FOLLOWED_CHARACTERS` limits the total length of those paths.
  */
 const MAX_FOLLOWED = 50_000;
 const MAX_FOLLOWED_CHARACTERS = 8 * 1024 * 1024;
@@ -48,9 +49,12 @@ export interface Learner {
   events(events: readonly ExecEvent[]): void;
   /** Adds the programs that were already running when learning began. */
   running(container: BoundContainer, programs: readonly RunningProgram[]): void;
-  /** Adds the repeats of known execs, from the kernel's counters that have changed. */
+  /** Updates how often each learned program was started. `seen` holds the kernel's exec counters that have changed. */
   counts(seen: readonly SeenEntry[]): void;
-  /** Finishes one pass over the kernel's counters, and forgets the containers that are not in `presentIds`. */
+  /**
+   * Called after the agent has read the kernel's exec counters. Forgets the containers that have ended.
+   * @param presentIds the IDs of the containers that still exist
+   */
   counted(presentIds: ReadonlySet<string>): void;
   /** Stops learning, after writing the paths that are still buffered. */
   stop(): Promise<void>;
@@ -151,7 +155,8 @@ export function createLearnerWithOutput(
 
   const follow = (key: RecordKey, entry: Followed): void => {
     const previous = followed.get(key);
-    // A second event for the same key means that the kernel evicted the counter, and has started again from 1.
+    // The kernel sends an event only when it creates the counter for an exec. If the exec is already known, the kernel
+    // must have evicted its counter and created a new one. So reset the remembered count too.
     if (previous !== undefined) previous.count = entry.count;
     else if (followed.size < MAX_FOLLOWED && characters + entry.path.length <= MAX_FOLLOWED_CHARACTERS) {
       characters += entry.path.length;
@@ -171,9 +176,10 @@ export function createLearnerWithOutput(
     const state = stateOf(container);
     const script = state.files.addExec(event, displayExecutable(path, 'file'));
     const { fileState, readOnlyVolume, initFile } = event;
-    // Mark the container's list of libraries as complete only under two conditions. The kernel must have been reporting
-    // libraries when the container's first program started. And the event must have `fileState`, which says whether a
-    // file is from the image, and which is missing if the container's root is not an overlay.
+    // `fromStart` says that the agent records every library that the container has loaded. That needs two things. The
+    // kernel must already have been reporting libraries when the container's first program started. The kernel must
+    // also be able to tell whether a file is from the image. It cannot if the container's root file system is not an
+    // overlay, and `fileState` is then undefined.
     const isWatched = learnsLoads(timeMs) && caller === FIRST_PROGRAM && fileState !== undefined;
     const traits: Writable<ExecTraits> = toFileFacts({ fileState, readOnlyVolume, initFile });
     if (isWatched) traits.loads = { fromStart: true };
@@ -198,8 +204,9 @@ export function createLearnerWithOutput(
     const state = stateOf(container);
     const loads = state.files.addLoad(event);
     if (loads === undefined) return;
-    // A library is reported as part of a learned program. After a restart of the agent, no program of this container
-    // may be known yet, so learn the program that loaded the library, and use that.
+    // A proposal has no separate records for libraries, so the library is added to the record of a learned program,
+    // `state.anchor`. After a restart of the agent, no program of this container may be known yet. In that case, learn
+    // the program that loaded the library, and make it the anchor.
     const program = parseExecutablePath(event.caller ?? '');
     if (program.ok)
       state.anchor ??= add(container, {

@@ -8,8 +8,8 @@ import type { BoundContainer } from '../base/bound-container.ts';
 export interface Execs extends ExecTraits {
   readonly origin: ExecOrigin;
   /**
-   * The number of execs. A count of 0 only adds the other fields to what is already recorded for the path, and is
-   * ignored if nothing is recorded.
+   * The number of execs. It is 0 if nothing was executed, and this object only adds details to a known path, such as
+   * the libraries that were loaded. Such an object is ignored if the path has not been recorded yet.
    */
   readonly count: number;
   /** The time of the first exec, in milliseconds since 1970. */
@@ -20,11 +20,19 @@ export interface Execs extends ExecTraits {
 /** Where the learner stores proposals: in files or on the API server. */
 export interface LearningOutput {
   start(): Promise<void> | void;
-  /** Buffers execs and never blocks. Execs over a limit are dropped and counted. */
+  /**
+   * Buffers execs until they are written to a proposal. It never blocks: if the buffer is full, it drops the execs and
+   * counts them in a metric.
+   */
   add(container: BoundContainer, path: ExecutablePath, execs: Execs, kind: 'new' | 'repeat'): void;
-  /** Returns whether the output has accepted the container for learning, and so needs the repeats of its execs. */
+  /**
+   * Returns whether the container is being learned. Only then must the caller keep passing its repeated execs to `add`.
+   */
   isLearning(containerId: string): boolean;
-  /** Called when the kernel counts execs of a container whose paths this agent never received, as after a restart. */
+  /**
+   * Called when the kernel has counted execs of a container, but this agent does not know which programs they started.
+   * That happens after a restart of the agent, because the kernel sends a path only with the first exec.
+   */
   resume?(container: BoundContainer): void;
   /** Forgets the containers that are not in `presentIds`. Their buffered paths are still written. */
   retain(presentIds: ReadonlySet<string>): void;
@@ -32,7 +40,10 @@ export interface LearningOutput {
   stop(): Promise<void>;
 }
 
-/** Returns whether the value of a proposal's promote label asks for promotion, which ends learning. */
+/**
+ * Returns whether a user has requested the promotion of a proposal, which ends learning.
+ * @param label the value of the proposal's promote label; only `monitor` and `protect` request promotion
+ */
 export function isMarkedForPromotion(label: string | undefined): boolean {
   return POLICY_MODES.some((mode) => mode === label);
 }

@@ -16,8 +16,8 @@ import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 /** The maximum number of observations, over all workloads of this node. */
 const MAX_ENTRIES = 20_000;
 /**
- * How often changed exec counts are written to the log that the controller reads. A new path is written at once, and so
- * is a change of a field that `URGENT` lists.
+ * How often the updated exec counts of learned programs are made available to the controller. Two kinds of change do
+ * not wait for this interval: a newly learned path, and a change of one of the fields in `URGENT`.
  */
 const REPEATS_MS = 30_000;
 const URGENT = ['callers', 'processes', 'fileState', 'loads'] as const;
@@ -34,13 +34,19 @@ export interface ObservedExecs extends ExecTraits {
 
 export interface ObservationRecorder {
   start(): void;
-  /** Adds execs to the observation of a path. Returns false if the path is new and there are too many observations. */
+  /**
+   * Adds execs to what is recorded about a learned path, such as its count and its callers. Returns false, and records
+   * nothing, if the path is new and the node's limit on recorded paths is reached.
+   */
   add(proposal: ProposalName, path: LearnedPath, execs: ObservedExecs): boolean;
-  /** Attaches the commands of a container's probes and lifecycle hooks to the observation of one of its paths. */
+  /**
+   * Stores the commands of a container's probes and lifecycle hooks in the record of `path`, so that they reach the
+   * controller together with that record. Does nothing if `path` has no record.
+   */
   addCommands(proposal: ProposalName, path: LearnedPath, hookCommands: readonly HookCommand[]): void;
   /**
-   * Forgets the observations of every proposal whose `namespace/name` is not in `inUse`. They stay in the log until the
-   * controller has acknowledged them.
+   * Forgets the recorded execs of every proposal whose `namespace/name` is not in `inUse`. The controller can still
+   * read those records until it has acknowledged them.
    */
   retain(inUse: ReadonlySet<string>): void;
   /** Forgets the observations of a deleted proposal, so that a new proposal with that `namespace/name` starts empty. */
@@ -69,8 +75,9 @@ export function createObservationRecorder(options: {
   const byProposal = new Map<string, Map<string, { readonly key: string; value: NodeObservation }>>();
   const changed = new Set<{ readonly key: string; value: NodeObservation }>();
   /**
-   * A serial number that makes each key in the log unique. The controller remembers the last count of each key, and
-   * adds only the increase. If a path's count starts again from zero, it therefore needs a new key.
+   * A serial number that is part of the key of each record that is sent to the controller. The controller remembers the
+   * last count of each key, and adds only the increase. So if a path's count starts again from zero, the path needs a
+   * new key, or the controller would miss its execs.
    */
   let lastEntryId = 0;
   let size = 0;

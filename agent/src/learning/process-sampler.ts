@@ -12,26 +12,32 @@ import type { BoundContainer } from '../base/bound-container.ts';
 import { isGone, readProcessStatus, type RunningProgram } from '../containers/running-programs.ts';
 
 export interface SamplerTimings {
-  /** The delay from a container's latest new exec to the first sample, followed by the delays between later samples. */
+  /**
+   * When the agent lists a container's processes. The first number is the delay after the container has started a new
+   * program. Each further number is the delay after the previous listing.
+   */
   readonly delaysMs: readonly number[];
-  /** How long a process must keep running the same file before that file is reported. */
+  /**
+   * How long a process must keep running the same file before the agent reports that file as a long-running program.
+   */
   readonly confirmMs: number;
 }
 
 /**
- * The default timings of the samples. A sample is normally triggered by a new exec. Late samples are needed too,
- * because the last exec of a container's start may repeat an earlier one, and the kernel sends no event for a repeat.
+ * The default delays after which the agent lists a container's processes. The delays start again whenever the kernel
+ * reports a new exec. They go up to ten minutes because the kernel does not report a repeated exec, so a container's
+ * processes can still change long after the last report.
  */
 const TIMINGS: SamplerTimings = { delaysMs: [2_000, 10_000, 30_000, 120_000, 600_000], confirmMs: 3_000 };
 
-/** The file that each process runs, by pid. For a script, it is the interpreter. */
+/** The path of the executable that each process runs, by process ID. For a script, it is the interpreter's path. */
 export type Processes = ReadonlyMap<number, string>;
 
 export interface ProcessSampler {
   start(): void;
   /** Starts sampling a container's processes. `onChange` receives the programs that started or stopped running. */
   watch(container: BoundContainer, onChange: (processes: readonly ObservedProcess[]) => void): void;
-  /** Restarts the schedule of samples for a watched container, because it has started a new program. */
+  /** Called when a container has started a new program. Makes the agent list the container's processes again soon. */
   touch(containerId: string): void;
   retain(presentIds: ReadonlySet<string>): void;
   stop(): Promise<void>;
@@ -43,7 +49,10 @@ interface Watched {
   readonly reported: Set<string>;
   /** The position in `delaysMs` that the container has reached. */
   step: number;
-  /** A sample that found new programs. They are reported only if the next sample, at `untilMs`, finds them again. */
+  /**
+   * A listing of the container's processes that contained new programs. The agent lists the processes again at
+   * `untilMs`, and reports only the programs that are still running then.
+   */
   unconfirmed?: { readonly processes: Processes; readonly untilMs: number } | undefined;
 }
 
@@ -99,9 +108,9 @@ export function createProcessSampler(options: {
   const touch = (containerId: string): void => {
     const entry = watched.get(containerId);
     if (entry === undefined) return;
-    // A program is reported only when two samples have found it. If an earlier sample is still waiting for its second
-    // one, the next sample serves that purpose and cannot report the new program. Start the schedule one step earlier
-    // then, so that another sample follows soon.
+    // A program is reported only after two listings of the processes have found it. If `entry.unconfirmed` is set, the
+    // next listing only confirms an earlier one, and cannot report the program that has just started. `step` is then
+    // set to -1, which repeats the first and shortest delay, so that a further listing follows soon.
     entry.step = entry.unconfirmed === undefined ? 0 : -1;
     queue.addAfter(containerId, delaysMs[0] ?? 0);
   };
@@ -150,8 +159,9 @@ export async function readOwnProcesses(
 async function readFileOf(program: RunningProgram): Promise<string | undefined> {
   const { pid, kind, shortened, foreignRoot, otherMountNamespace } = program;
   if (kind !== 'file' || foreignRoot === true || otherMountNamespace) return undefined;
-  // If `shortened` is set, `program.path` can be the path of a script and not of its interpreter. The kernel reports
-  // the interpreter as the caller, so read the process's real executable.
+  // If the process runs a script, `program.path` is the script's path, and `shortened` is set. The kernel would report
+  // the interpreter as the caller, and not the script. So in that case, read the path of the process's real executable
+  // from /proc.
   const path = executablePathFromBytes(
     shortened ? await readlink(`/proc/${pid}/exe`, 'buffer') : program.path,
   );

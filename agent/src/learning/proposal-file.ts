@@ -33,8 +33,9 @@ export interface ProposalFile {
 }
 
 /**
- * Returns access to the file `DIRECTORY/NAMESPACE/NAME.yaml`. Returns undefined if the namespace or the name is too
- * long or invalid, because an invalid name could point outside the directory.
+ * Returns an object that reads and writes the proposal file `DIRECTORY/NAMESPACE/NAME.yaml`. Returns undefined if the
+ * name is too long for a file, or if the namespace or the name is invalid. An invalid name such as `../x` could point
+ * outside the directory.
  */
 export function createProposalFile(
   directory: string,

@@ -136,8 +136,8 @@ function ownerReference({ apiVersion, kind, name, uid }: OwnedWorkload): OwnerRe
 }
 
 /**
- * Returns whether the API server refused to change a proposal's owner. OpenShift allows that only to clients that may
- * delete the object, which agents may not.
+ * Returns whether the error says that the agent may not change the proposal's owner references. OpenShift requires the
+ * permission to delete an object for that, and agents do not have this permission.
  */
 function isAdoptionForbidden(error: unknown): boolean {
   return error instanceof ApiError && error.serverMessage.includes('cannot set an ownerRef');
@@ -201,8 +201,9 @@ export async function writeProposal(
       ignoreNotFound(error);
     }
     if (pending.size === 0) return 'absent';
-    // The proposal may be missing because it was just promoted, and the watches have not seen that yet. Promotion
-    // creates the policy first, so look for the policy before creating the proposal again.
+    // The proposal may be missing because the controller has just promoted it, and the agent's watches have not shown
+    // that yet. The controller creates the policy before it deletes the proposal. So if the policy exists, do not
+    // create the proposal again.
     const policyPath = objectPath({ resource: WORKLOAD_POLICIES, namespace, name: shortName(name) });
     if ((await readObject(client, { path: policyPath, signal })) !== undefined) return 'marked';
     try {

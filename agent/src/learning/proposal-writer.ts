@@ -1,9 +1,10 @@
 // Writes learned paths into proposals on the API server. The paths of a workload are collected for a moment and written
 // together, and the node's writes are rate limited. A path stays pending until the proposal lists it, is full, or is
 // promoted.
-// The writer does not watch proposals. To notice that a user has deleted one, it reads the proposal once for each new
-// container, and that container's first execs wait for the read. If the proposal is missing or has a new UID, the
-// observations for the old proposal are dropped.
+//
+// The writer does not watch proposals, but it must notice when a user has deleted one. So it reads the proposal once
+// for each new container, and holds back the report of that container's first execs until then. If the proposal is
+// missing or has a new UID, the agent forgets the execs that it had recorded for the old proposal.
 
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
@@ -36,12 +37,18 @@ const MAX_PENDING = 4 * MAX_LEARNED_PATHS;
 const MAX_REFUSED = 1_000;
 /** The maximum number of workloads that are learned on one node. A tenant could create any number of them. */
 const MAX_WORKLOADS = 2_000;
-/** After this many consecutive responses that the workload does not exist, its pending paths are dropped. */
+/**
+ * The API server rejects a write of a proposal if the proposal's workload does not exist. After this many such
+ * rejections in a row, the agent drops the paths that it wanted to write.
+ */
 const MAX_OWNER_MISSING = 5;
 const MAX_CONCURRENT = 2;
 
 export interface WriterTimings {
-  /** How long paths are collected, give or take 50 %, so that the start of a container causes only one write. */
+  /**
+   * How long the agent collects learned paths before it writes them, so that the start of a container causes only one
+   * write. The actual delay is random, between 0.5 and 1.5 times this value.
+   */
   readonly debounceMs: number;
   /** Minimum interval between two writes of one proposal. */
   readonly intervalMs: number;
@@ -54,13 +61,13 @@ export interface WriterTimings {
   readonly invalidRetryMs: number;
   readonly terminatingRetryMs: number;
   /**
-   * When a write finds that a proposal has been promoted, the writer stops writing to it for this long. That bridges
-   * the time until the watches show the promotion too.
+   * If a write finds that a proposal has been promoted, the agent makes no further write to that proposal for this
+   * long. This gives the agent's watches time to show the promotion, which then keeps the writes stopped.
    */
   readonly promotedMs: number;
   /**
-   * How long the last read of a proposal is trusted. After that, the next exec causes another read, because a user may
-   * have removed paths.
+   * How long the agent relies on its cached copy of a proposal. After that, the next exec makes the agent read the
+   * proposal again, because a user may have removed paths from it.
    */
   readonly freshMs: number;
   readonly backOff: BackOffSettings;
@@ -115,7 +122,10 @@ interface ProposalWriterOptions {
   readonly client: ApiClient;
   /** Returns whether the proposal is promoted or marked for promotion. */
   readonly isStopped: (namespace: string, name: string) => boolean;
-  /** Called with a proposal's `namespace/name` when its pending paths may have been written, refused or dropped. */
+  /**
+   * Called with a proposal's `namespace/name` when the paths that were waiting to be written to it may no longer be
+   * waiting, because they were written, did not fit, or were dropped.
+   */
   readonly onChange: (key: string) => void;
   /**
    * Called before `onChange` when a proposal turns out to be deleted. `readAtMs` is the `performance.now()` time at
@@ -180,8 +190,9 @@ export class ProposalWriter {
     const cached = findCachedOutcome(proposal, path);
     if (cached !== undefined) {
       if (proposal.readAtMs >= containerCreatedMs || this.#isStopping) return cached;
-      // The cached proposal was read before this container started, and a user may have deleted it since. Read it again
-      // before dropping the path. A container's startup programs run only once, so a new proposal would never get them.
+      // The cached copy says that this path needs no write, but the copy is older than the container. A user may have
+      // deleted the proposal since then, so read the proposal again first. Otherwise a program that runs only at the
+      // container's start would be missing from the new proposal.
       proposal.isReadAwaited = true;
       this.#schedule(key, proposal);
       return 'pending';
@@ -194,9 +205,10 @@ export class ProposalWriter {
   }
 
   /**
-   * Returns whether the details of an exec can be reported for a proposal now, in cases where no path must be added to
-   * it. The result is `listed` if they can, `pending` while the proposal is about to be created or read again, and
-   * `stopped` if it is promoted or marked for promotion.
+   * Returns whether the agent may now report an exec to the controller, for an exec that adds no path to the proposal.
+   * - `listed`: the exec may be reported.
+   * - `pending`: the report must wait, because the proposal is about to be created or read again.
+   * - `stopped`: the exec is not reported, because the proposal is promoted or marked for promotion.
    */
   stateOf(namespace: string, name: string): 'listed' | 'pending' | 'stopped' {
     if (this.#options.isStopped(namespace, name)) return 'stopped';
@@ -264,8 +276,8 @@ export class ProposalWriter {
     if (proposal === undefined) return;
     // Record the time of the retry, or a new path would trigger a write before the backoff has passed.
     proposal.nextWriteMs = performance.now() + retryMs;
-    // Give up if the namespace is terminating or deleted. A missing CRD also causes a 404, but one without a reason, so
-    // that case is retried.
+    // Give up writing the proposal if its namespace is terminating or deleted. A deleted namespace causes a 404 with
+    // the reason `NotFound`. A missing CRD causes a 404 without a reason, and the write is then retried.
     const isNamespaceEnding =
       error instanceof ApiError &&
       (error.causes.includes(NAMESPACE_TERMINATING) || error.reason === NOT_FOUND);
@@ -413,7 +425,11 @@ export class ProposalWriter {
   }
 }
 
-/** Returns what became of a path at the last read or write of the proposal, or undefined if it must be written. */
+/**
+ * Looks a path up in the cached copy of a proposal. Returns `listed` if the allow-list has the path, `matched` if a
+ * pattern covers it, and `refused` if it did not fit at an earlier write. Returns undefined if the path must still be
+ * written.
+ */
 function findCachedOutcome({ listed, refused }: Proposal, path: LearnedPath): PathOutcome | undefined {
   const rules = listed?.get(path.containerName)?.executables;
   if (rules?.allowed.includes(path.executablePath) === true) return 'listed';

@@ -1,4 +1,5 @@
-// Logs why a pod is not learned, and the learner's API errors. Repeats are suppressed.
+// Logs why a pod's programs are not learned, and logs the requests to the API server that fail during learning. A
+// message that repeats is not logged every time.
 
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { RepeatFilter } from '@runtime-enforcer/api/base/repeat-filter';

@@ -45,7 +45,10 @@ export type ContainerStatus = Pick<
 > & {
   /** The policy that the container's pod names, or otherwise the default policy of its namespace. */
   readonly policy?: string;
-  /** The policies for all pods that are enforced in addition to `policy`. */
+  /**
+   * The policies that apply to every pod of the namespace, such as a cluster policy. The kernel enforces them on the
+   * container in addition to `policy`.
+   */
   readonly allPodsPolicies?: readonly string[];
   /**
    * The number of violations as the kernel has counted them, including those whose records were dropped. An exec that

@@ -11,7 +11,10 @@ import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
  * The callbacks through which the rest of the agent learns what happened to containers. They must not throw or reject.
  */
 export interface RuntimeEvents {
-  /** Called when the BPF maps match the runtime's list of containers, so that the eBPF program can be activated. */
+  /**
+   * Called when the agent has bound the containers that the runtime listed. The BPF maps are then up to date, so the
+   * eBPF program can be activated.
+   */
   onReconciled(): Promise<void>;
   onBoundLate(container: LateContainer): void;
   /** Called when a container could not be bound, and another attempt may succeed. */
@@ -24,7 +27,10 @@ export interface RuntimeEvents {
 export interface ContainerNotices {
   refused?(pod: NriPodSandbox, container: NriContainer, reason: string): void;
   boundAfterRefusal?(pod: NriPodSandbox, container: NriContainer): void;
-  /** Reports a container that starts without its policy, because a fail-open setting allows that. */
+  /**
+   * Reports a container that starts although its policy cannot be enforced. `NRI_FAILOPEN` or `POLICY_FAILOPEN` allows
+   * that, and `chartValue` is the name of that variable in the Helm chart.
+   */
   unenforced?(pod: NriPodSandbox, container: NriContainer, reason: string, chartValue?: string): void;
   boundLate?(container: BoundContainer, unchecked?: UncheckedStart): void;
   notEnforceable?(container: BoundContainer): void;
@@ -58,7 +64,10 @@ export function reportBinding(parts: ReportingParts, result: ReconcileReport): v
   );
 }
 
-/** Reports only the containers that are not bound as they should be. */
+/**
+ * Logs and counts what went wrong when running containers were bound, such as a container whose policy is not loaded
+ * yet. Containers that were bound successfully are not reported.
+ */
 export function reportProblems(parts: ReportingParts, result: ReconcileReport): void {
   const { notices = {}, log, counters } = parts;
   const { repaired, strays, waiting, notEnforceable, failed } = result;

@@ -1,6 +1,7 @@
-// Decides what the agent waits for before it binds a container, and for how long. A container needs its policies. If a
-// policy has exceptions or allows the files of init containers, the container also needs facts from the pod in the API
-// server. A container that is bound without those facts is denied programs that its policy allows.
+// Decides what the agent waits for before it binds a container, and for how long. The agent always needs the
+// container's policies. If a policy has exceptions or allows the files of init containers, the agent must also get the
+// pod from the API server. The pod shows the workload, the images, and when the init containers ran. Without that
+// information, the kernel would deny programs that the policy allows.
 
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -19,19 +20,20 @@ import type { PolicySelector } from './policy-selector.ts';
 import type { PolicySource } from './policy-source.ts';
 
 /**
- * How long the agent waits during CreateContainer until the policies are loaded and the running containers are bound,
- * as a fraction of the time that it has for its reply. If that takes longer, the agent refuses the creation, so that
- * the kubelet tries again. Otherwise the container's start would wait for the same things, and could time out.
+ * The fraction of the time for the reply to CreateContainer that the agent may spend waiting until it is ready. Ready
+ * means that the pod's policies are loaded and the node's running containers are bound. If that takes longer, the agent
+ * answers with an error, so that the kubelet creates the container again later. Otherwise StartContainer would have to
+ * wait for the same things, and could time out.
  */
 const READY_SHARE = 0.85;
 /**
- * How long the agent waits during CreateContainer for the pod from the API server, as a fraction of the time that it
- * has for its reply.
+ * The fraction of the time for the reply to CreateContainer that the agent may spend waiting for the API server to
+ * return the container's pod.
  */
 const POD_SHARE = 0.75;
 /**
- * How long the agent waits to read the pods of containers that already run. Those containers may be unchecked
- * meanwhile.
+ * Before the agent binds containers that are already running, it waits this long for the API server to return their
+ * pods. The wait is short, because the kernel may not be checking those containers until they are bound.
  */
 const RUNNING_POD_MS = 500;
 
@@ -62,23 +64,24 @@ export class ContainerPreparation {
   }
 
   /**
-   * Requests the policies and the owners of a new pod before its first container needs them. The two requests are sent
-   * one after the other. In parallel they would need a second connection, and opening that takes longer than both
-   * requests.
+   * Asks the API server for a new pod's policies and then for the pod itself, so that both are known before the first
+   * container is created. The requests are not sent in parallel, because that would need a second connection, and
+   * opening one takes longer than both requests together.
    */
   async prepareSandbox(pod: NriPodSandbox): Promise<void> {
     const { policies, identities, initRuns } = this.#parts;
     initRuns?.onSandbox(pod);
     await policies.prepare(pod);
-    // The API client frees a connection one iteration of the event loop after the response. Wait for that, to reuse it.
+    // The API client frees its connection one iteration of the event loop after a response. Wait for that iteration, so
+    // that the next request can reuse the connection.
     await nextTurn();
     identities?.request(toPodNames(pod));
   }
 
   /**
-   * Waits for the policies and the pod facts that a new container needs, and ends within `budgetMs`. Returns false if
-   * the policies are still loading or the running containers are still being bound, because the container's start could
-   * then miss its deadline.
+   * Waits, for at most `budgetMs`, until the agent has what it needs to bind a new container: the policies and, if they
+   * depend on it, the pod from the API server. Returns false if the policies are still loading or the node's running
+   * containers are still being bound. The agent might then not answer StartContainer in time.
    */
   async prepareCreation(pod: NriPodSandbox, container: NriContainer, budgetMs: number): Promise<boolean> {
     const { policies, identities, initRuns } = this.#parts;
@@ -96,14 +99,14 @@ export class ContainerPreparation {
   }
 
   /**
-   * Waits briefly for the policies and the pod facts of containers that already run. The containers can come from the
-   * runtime's list or from a scan of the cgroups.
+   * Waits briefly until the agent has what it needs to bind containers that are already running: their policies and, if
+   * the policies depend on them, their pods from the API server.
    */
   async prepareRunning(pods: readonly NriPodSandbox[], containers: readonly NriContainer[]): Promise<void> {
     const { policies, identities, initRuns } = this.#parts;
-    // The agent first guesses a pod's workload from the pod's name. That fails if Kubernetes has truncated the name, so
-    // read the owners of such pods first. Otherwise binding them again would remove the exceptions that they have in
-    // the kernel.
+    // Until the agent has read a pod from the API server, it guesses the workload from the pod's name. The guess is
+    // wrong if Kubernetes has truncated the name, so read such pods first. Otherwise their containers would be bound as
+    // part of the wrong workload, and would lose the exceptions that the previous agent applied to them.
     const withCutNames = pods.filter(({ name, labels }) => workloadFromPod(name, labels).truncated);
     await Promise.all([
       policies.prepareRunning(pods),
@@ -120,7 +123,8 @@ export class ContainerPreparation {
       const applied = this.#policiesOf(pod, container);
       if (applied.some(needsInitRuns)) withInitFiles.push(names);
       if (identities === undefined || !applied.some(needsIdentities)) continue;
-      // The pod may be known while the image of this container is not, for example after a restart of the container.
+      // Even if the pod is known, the image of this container may be unknown, for example because the container has
+      // restarted. `identify` then starts reading the pod again.
       if (container.state === 'running') identities.identify(describeContainer(pod, container));
       if (identities.isProvisional(names)) unread.push(names);
     }

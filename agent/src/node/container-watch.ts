@@ -27,13 +27,16 @@ import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts'
 import { forEachPaced } from '../base/pacer.ts';
 
 /**
- * How often the directory of log links is polled if it cannot be watched. It is also the longest delay between a new
- * link and the scan of the cgroups.
+ * How often the agent looks for new containers in the kubelet's directory of container logs, if it cannot watch that
+ * directory. If it can watch the directory, it scans the cgroups at most this long after a new log has appeared.
  */
 const POLL_MS = 500;
 /** The delay before the first scan of the cgroups. By then, a working runtime has sent its list of containers. */
 const FIRST_POLL_MS = 1_000;
-/** How often the known containers are compared with their cgroups and with the BPF maps. */
+/**
+ * How often the agent checks its list of containers against the cgroups and the BPF maps, to remove containers that
+ * have ended and to repair the maps. The interval is shorter while the agent is not connected to the runtime.
+ */
 const COMPARE_MS = { connected: 30_000, notConnected: 5_000 };
 /**
  * The delay before the first retry after a container could not be bound. Later retries happen every {@link COMPARE_MS}.
@@ -70,7 +73,10 @@ export type ReadPod = (names: ContainerNames, signal: AbortSignal) => Promise<Po
 /** Provides the pods that NRI has not reported to this agent. */
 export interface PodSource {
   readonly readPod?: ReadPod;
-  /** Stores all pods of the node for a later agent. It is called while the agent is connected, and must not reject. */
+  /**
+   * Saves the node's pods, so that a restarted agent knows them even if it cannot connect to the runtime. It is called
+   * only while this agent is connected, and must not reject.
+   */
   readonly storePods?: (pods: readonly NriPodSandbox[]) => Promise<void>;
 }
 
@@ -80,7 +86,10 @@ interface ContainerWatchParts {
   /** A path to the root directory of the node. */
   readonly hostRoot: string;
   readonly binder: Pick<ContainerBinder, 'container' | 'containers' | 'hasEnded' | 'bindRunning' | 'verify'>;
-  /** Fetches the policies and the pod facts of these containers before they are bound. It must not reject. */
+  /**
+   * Fetches what the agent needs to bind these containers: their policies and, if necessary, their pods from the API
+   * server. It must not reject.
+   */
   readonly prepare?: (pods: readonly NriPodSandbox[], containers: readonly NriContainer[]) => Promise<void>;
   readonly podSource: PodSource;
   readonly isConnected: () => boolean;
@@ -211,7 +220,7 @@ export class ContainerWatch {
     if (this.#hasScanned) this.#task.schedule();
   }
 
-  /** Polls once, and returns the number of milliseconds until the next poll. */
+  /** Looks once for new containers, and returns the number of milliseconds until the next look. */
   async #run(): Promise<number> {
     this.#hasScanned = true;
     const isWatched = await this.#linkWatch.follow();
@@ -253,8 +262,8 @@ export class ContainerWatch {
   }
 
   /**
-   * Binds the containers in the cgroup tree that the agent does not know. If the periodic check is due, it also checks
-   * the known containers.
+   * Scans the cgroup tree, and binds the containers that the agent does not know yet. If `isComparisonDue` is set, it
+   * also removes the known containers that have ended, and repairs the BPF maps.
    */
   async #scan({
     isConnected,
@@ -295,8 +304,9 @@ export class ContainerWatch {
   }
 
   /**
-   * Whether the container of a cgroup must be bound. That is so if the container is unknown, or if the agent could not
-   * find its cgroup from the path that the runtime reported.
+   * Whether the container in this cgroup still has to be bound. That is the case if the agent does not know the
+   * container. It is also the case if an earlier attempt failed because the agent could not find the cgroup under the
+   * path that the runtime had reported.
    */
   #needsBinding({ containerId }: PodCgroup): boolean {
     const known = this.#parts.binder.container(containerId);
@@ -325,8 +335,8 @@ export class ContainerWatch {
   async #removeIfEnded({ containerId, cgroupPath, state }: BoundContainer): Promise<void> {
     const { binder, remove, failures, log } = this.#parts;
     if (this.#isStopped()) return;
-    // Skip the containers that need no binding. The agent never looked up their cgroups, so it cannot see whether they
-    // ended.
+    // If a container did not have to be bound, the agent never looked up its cgroup, and `cgroupPath` is empty. Skip
+    // such a container, because the agent needs the cgroup to see whether a container has ended.
     if (cgroupPath === '' && state !== 'refused' && state !== 'notEnforceable') return;
     try {
       if (await binder.hasEnded(containerId)) await remove(containerId);
@@ -380,8 +390,9 @@ export class ContainerWatch {
     if (names === undefined || known === undefined) return 'unnamed';
     const process = await findFirstProcess(`${this.#parts.tree.root}${cgroup.path}`);
     if (process === undefined) return 'notRunning';
-    // Without a log link, the container may still be in setup, and its process may still have the node's root
-    // directory. Binding it now would record that wrong root for the container's whole life.
+    // The kubelet creates the link to a container's log only after the start. If that link is missing, the runtime may
+    // still be setting the container up, and the process may still have the node's root directory. Do not bind such a
+    // container yet, because the agent would keep using that wrong root directory for the container's whole life.
     if (linked === undefined && (await hasRoot(process.pid, this.#parts.hostRoot))) return 'notRunning';
     const { pod, image } = known;
     const created = this.#created.get(cgroup.containerId);
@@ -402,9 +413,9 @@ export class ContainerWatch {
   }
 
   /**
-   * Returns the names of a container and its pod from the runtime's CreateContainer event. While the agent is
-   * connected, it returns them only if the previous periodic check has already seen the container unidentified. Until
-   * then, the StartContainer event may still come and bind the container in the usual way.
+   * Returns the names of a container and its pod, as the runtime sent them in CreateContainer. While the agent is
+   * connected to the runtime, StartContainer may still arrive and bind the container in the usual way. To leave time
+   * for that, this method returns undefined until one periodic check has failed to identify the container.
    */
   #createdNames(containerId: string): ContainerNames | undefined {
     const mayGetEvent = this.#parts.isConnected() && !this.#unidentifiedBefore.has(containerId);
@@ -437,7 +448,9 @@ export class ContainerWatch {
   }
 
   /**
-   * Removes one cgroup of each pod from the list, because each pod has a sandbox, which has a cgroup but no log link.
+   * Takes the cgroups for which no container name was found, and leaves out one cgroup of each pod. That cgroup is
+   * assumed to be the pod's sandbox. The agent finds names through the links to container logs, and a sandbox has no
+   * log.
    */
   #withoutSandboxes(cgroups: readonly PodCgroup[]): readonly PodCgroup[] {
     const sandboxIds = new Set(Array.from(this.#pods.values(), ({ id }) => id));
@@ -449,9 +462,9 @@ export class ContainerWatch {
   }
 
   /**
-   * Registers with the runtime again, to get the names of containers that two periodic checks in a row could not
-   * identify. That is the last resort, because a registration blocks all pod starts on the node while any container is
-   * stopping.
+   * Registers the agent with the runtime again, if two periodic checks in a row could not find the name of a container.
+   * After a registration, the runtime sends the list of all its containers. This is the last resort, because while any
+   * container is stopping, a registration blocks the start of all pods on the node.
    */
   async #registerIfNeeded(unidentified: readonly PodCgroup[]): Promise<void> {
     const containerIds = unidentified.map(({ containerId }) => containerId);

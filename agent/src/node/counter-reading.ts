@@ -23,14 +23,21 @@ type SlotTotal = ContainerSlot & { readonly total: bigint };
 
 interface CounterReadingParts {
   containers: () => Iterable<BoundContainer>;
-  /** Lets the kernel send a notification again when a counter of this map entry changes. */
+  /**
+   * Asks the kernel to notify the agent of the next change of a container's counters. `slot` is the container's index
+   * in the `containers` map.
+   */
   rearm: (slot: number) => void;
-  /** Returns the number of violations that the kernel has counted so far for this map entry. */
+  /** Returns how many violations the kernel has counted for the container at index `slot` of the `containers` map. */
   total: (slot: number) => bigint;
-  /** Returns the counts for single programs that have changed since the previous call. */
+  /**
+   * Returns the kernel's exec counters that have changed since the previous call. Each counter is for one program in
+   * one container.
+   */
   seen: () => Promise<readonly SeenEntry[]>;
   /**
-   * Receives the counts of one container under one policy: the total of violations, and the changed counts by program.
+   * Receives what the kernel has counted for one container under one policy. `total` is the number of all violations,
+   * and `seen` holds the counters of the individual programs that have changed.
    */
   onContainer: (container: BoundContainer, slot: number, total: bigint, seen: readonly SeenEntry[]) => void;
   /**
@@ -47,23 +54,31 @@ export class CounterReading {
   readonly #task: PeriodicTask;
 
   /**
-   * The map entries whose counters have changed since the previous reading, according to the kernel's notifications.
+   * The containers whose counters have changed since the agent last read them, according to the kernel's notifications.
+   * Each number is an index into the `containers` map.
    */
   readonly #marked = new Set<number>();
   /**
-   * The map entries whose counters had changed at the previous reading. They are read once more. If a violation was
-   * counted but its record has not arrived, only a second reading shows that the record was lost and is not merely
-   * late.
+   * The containers whose counters had changed at the previous reading, as indexes into the `containers` map. The next
+   * reading includes them again. The kernel may have counted a violation whose record has not reached the agent, and
+   * only a second reading shows whether that record was lost or merely late.
    */
   #toReadAgain = new Set<number>();
-  /** The map entries that containers no longer use, each with its last total of violations. */
+  /**
+   * The final number of violations of each container that has given up its entry in the `containers` map, for example
+   * because it has ended. The next reading reports these numbers.
+   */
   readonly #left: SlotTotal[] = [];
   /**
-   * The counts of single programs that have changed, by the container's map entry and generation. A container's counts
-   * are reported together with its total of violations, so they wait here until that total is read.
+   * The exec counters of individual programs that have changed, but are not reported yet. They wait here because they
+   * must be reported together with their container's total number of violations. The outer key identifies the container
+   * (see {@link slotKey}).
    */
   readonly #changedCounts = new Map<string, Map<RecordKey, SeenEntry>>();
-  /** The time from which the next reading includes all containers, on the clock of `performance.now()`. */
+  /**
+   * The `performance.now()` time at which the agent must next read the counters of all containers, and not only those
+   * that the kernel has reported as changed.
+   */
   #readAllAtMs = 0;
 
   #latestReading: Promise<void> = Promise.resolve();
@@ -86,7 +101,10 @@ export class CounterReading {
     });
   }
 
-  /** Starts the periodic readings. If they have already started, it makes the next reading include all containers. */
+  /**
+   * Starts reading the kernel's counters periodically. Each call, including a repeated one, makes the next reading
+   * cover all containers.
+   */
   start(): void {
     this.#isStarted = true;
     this.#readAllAtMs = 0;
@@ -110,8 +128,8 @@ export class CounterReading {
   }
 
   /**
-   * Saves a container's totals for the next reading, before its map entries can be used for another container. Never
-   * throws.
+   * Saves how many violations a container had, so that the next reading can report that number. Call it before the
+   * container's entries in the `containers` map can be reused for another container. Never throws.
    */
   leave(container: BoundContainer): void {
     try {
@@ -175,8 +193,9 @@ export class CounterReading {
   }
 
   #addChangedCount(entry: SeenEntry): void {
-    // This is the agent's first reading. Read the container next time too, because the kernel may have sent no
-    // notification for violations from the time when no agent ran.
+    // The agent's first reading can find violations from the time when no agent was running. The kernel may have sent
+    // no notification for those, so the container would not be read again soon. Add it to the next reading, which shows
+    // whether the records of those violations were lost.
     if (!this.#hasRead && entry.mode !== undefined) this.#toReadAgain.add(entry.slot);
     const counts = this.#changedCounts.get(slotKey(entry)) ?? new Map<RecordKey, SeenEntry>();
     counts.set(entry.key, entry);

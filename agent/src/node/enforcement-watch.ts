@@ -7,16 +7,19 @@ import type { KernelEnforcer } from '../kernel/enforcer.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 
 const TIMINGS = {
-  /** How often the state is checked while something is wrong, or while the directory of pins cannot be watched. */
+  /**
+   * How often the agent checks that the node still enforces its policies, while something is wrong or while the agent
+   * cannot watch the directory in which the eBPF program is pinned.
+   */
   pollMs: 2_000,
   /**
-   * How often a self-test checks that the kernel calls the program. The other checks run then too, in case a change was
-   * missed.
+   * How often a self-test checks that the kernel calls the eBPF program. At the same time, the agent checks whether the
+   * program is attached and whether `agent override` was used, in case it has missed a change.
    */
   testMs: 60_000,
   /**
-   * The delay after a change in the directory of pins. Several pins usually change together, and one check covers them
-   * all.
+   * How long the agent waits before it checks enforcement, after a file has changed in the directory where the eBPF
+   * program is pinned. Several files usually change together, and the wait lets one check cover them all.
    */
   debounceMs: 100,
 };
@@ -34,8 +37,9 @@ export interface EnforcementWatch {
 export function createEnforcementWatch(parts: {
   enforcer: Pick<KernelEnforcer, 'override' | 'attached' | 'selfTest'>;
   /**
-   * The directory in which the eBPF program's links are pinned. A change there triggers a check, and `agent override`
-   * causes such a change too. Without the directory, the state is polled.
+   * The directory in which the eBPF program's links are pinned. The agent watches it, and checks enforcement after each
+   * change. The command `agent override` also changes the directory, and so triggers a check. If this field is
+   * undefined, the agent polls instead.
    */
   pinDirectory?: string | undefined;
   log: Logger;

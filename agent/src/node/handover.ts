@@ -10,7 +10,10 @@ import { listenPrivately } from './status-socket.ts';
 
 const REQUEST_MS = 5_000;
 const ANSWER_MS = 5_000;
-/** How long the previous agent waits for the new agent to acquire the lock, before it competes for the lock again. */
+/**
+ * After the old agent has released the node's lock, it gives the new agent this long to acquire the lock. After that,
+ * the old agent may try to take the lock back.
+ */
 const TAKE_MS = 10_000;
 const MAX_CONNECTIONS = 4;
 /** The message with which the new agent confirms its request after the running agent has accepted it. */
@@ -62,8 +65,9 @@ export function createHandoverSocket(parts: {
       return;
     }
     socket.write(`${JSON.stringify({ predecessors: predecessors() })}\n`);
-    // Hand the node over only after the new agent has confirmed its request. It may just have been asking whether a
-    // handover is possible. Or it may have given up and exited while this process was suspended.
+    // Hand the node over only if the new agent confirms with `GO`. The new agent may only have asked whether a handover
+    // is possible. It may also have given up and exited while this process was suspended. In both cases, no agent would
+    // take the node over.
     if ((await readLine(socket, REQUEST_MS)) !== GO || isOver) {
       socket.destroy();
       return;
@@ -109,8 +113,9 @@ interface HandoverRequest {
 }
 
 /**
- * Asks the running agent to hand the node over. After a handover, that agent stays away from the node's lock until this
- * connection closes. So abort `done`, which closes it, once you have acquired the lock or have given up. Never rejects.
+ * Asks the running agent to hand the node over to this agent. Never rejects. If the running agent accepts, it releases
+ * the node's lock, and does not try to take the lock back while this connection is open. Once the caller has acquired
+ * the lock or has given up, it must close the connection by aborting `request.done`.
  */
 export function requestHandover(request: HandoverRequest): Promise<HandoverAnswer> {
   return ask(request, (socket) => socket.write(`${JSON.stringify(GO)}\n`));

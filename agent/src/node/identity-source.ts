@@ -11,12 +11,13 @@ export interface IdentitySource {
   /** Starts reading a pod in the background, unless it is already known. */
   request(pod: PodNames): void;
   /**
-   * Returns the workload and the image of a container as far as they are known now, and starts reading what is missing.
+   * Returns the workload and the image of a container, as far as the agent knows them now. If either is unknown, it
+   * starts reading the pod from the API server in the background.
    */
   identify(container: IdentifiedContainer): ContainerIdentity;
   /**
-   * Whether a pod's workload or images are still guesses, because neither this agent nor the previous one has read the
-   * pod. It also starts reading a pod that is new.
+   * Whether the agent has only guessed a pod's workload or images, because neither this agent nor the previous one has
+   * read the pod from the API server. If the pod is new to the agent, this call also starts that read.
    */
   isProvisional(pod: PodNames): boolean;
   /**
@@ -26,8 +27,9 @@ export interface IdentitySource {
 }
 
 /**
- * Finds out when the init containers of each pod ran, as `initFiles: Allow` needs it. A standalone agent has no such
- * source, and so that setting allows no file there.
+ * Finds out when the init containers of each pod ran. The agent needs those times for `initFiles: Allow`, which allows
+ * the files that init containers wrote. An agent that runs without an API server has no `InitRunSource`, so
+ * `initFiles: Allow` has no effect there.
  */
 export interface InitRunSource {
   onSandbox(pod: NriPodSandbox): void;

@@ -30,9 +30,9 @@ import { createPolicyTable, type LoadedPolicies } from '../policies/policy-table
 import { createLoadLearning, type LoadLearning } from '../kernel/load-learning.ts';
 
 /**
- * When the agent returns the free memory of the C heap to the system, because loading the eBPF program leaves several
- * MiB unused. `first` is the delay after the start, chosen to come after V8's first garbage collection, and `next` is
- * the interval.
+ * When the agent returns the free memory of its C heap to the operating system. Loading the eBPF program leaves several
+ * MiB of such memory. The agent first does so `first` milliseconds after its start, when V8 has run its first garbage
+ * collection, and then every `next` milliseconds.
  */
 const TRIM_MS = { first: 20_000, next: 300_000 };
 
@@ -44,8 +44,8 @@ export interface KernelHandles {
   readonly readings: KernelReadings;
   readonly tree: Pick<CgroupTree, 'root'>;
   /**
-   * The eBPF programs that record loaded libraries for learning. It is absent unless the agent learns. If no agent ran
-   * on the node before, these programs are not attached yet.
+   * The eBPF programs that record which libraries a container loads, for learning. The field is absent if learning is
+   * disabled. When the first agent starts on a node, these programs are not attached yet.
    */
   readonly loadLearning?: LoadLearning | undefined;
   /** The directory in which the eBPF programs and maps are pinned. It is absent if nothing is pinned. */
@@ -77,8 +77,8 @@ export interface SupportedNode {
   /** Acquires the node's lock without waiting. Rejects with an {@link OwnerBusyError} if another agent holds it. */
   ownNow(): Promise<Pick<Ownership, 'release'>>;
   /**
-   * Loads the eBPF program. The caller must hold the node's lock. After a NativeError, the previous program stays
-   * attached.
+   * Loads the eBPF program. The caller must hold the node's lock. If loading fails with a NativeError, the program of
+   * the previous agent stays attached.
    */
   open(): Promise<OpenKernelHandles>;
   /**
@@ -152,8 +152,9 @@ async function open(
     const { maps, settings, fileChecks } = enforcer;
     const learning = options.learnDirectory !== undefined || options.cluster?.learningSelector !== undefined;
     const loadLearning = learning ? createLoadLearning(fileChecks) : undefined;
-    // If the previous agent left its programs attached, declare now that learning needs those that record loaded
-    // libraries. The policy table, which is created below, detaches all such programs that nothing needs.
+    // The previous agent may have left its eBPF programs attached, including those that record libraries for learning.
+    // `createPolicyTable` below detaches such programs if nothing needs them. So declare first that learning needs
+    // them.
     const inherited = enforcer.attachment.adopted === 'fresh' ? undefined : loadLearning?.attach();
     const grace = createGracePeriod(native);
     const table = await createPolicyTable({ native, maps, fileChecks, log, countFailure });

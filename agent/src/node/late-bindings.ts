@@ -1,6 +1,6 @@
-// Decides which containers count as bound late, which means that they ran without a policy that should have checked
-// them from their start. The count raises an alert, so it leaves out containers without a policy, and those to which a
-// new policy only begins to apply while they run.
+// Decides which containers the metric `containers_bound_late` counts. A container is bound late if it ran unchecked
+// although a policy should have applied from its start. The metric raises an alert, so two harmless cases are not
+// counted: a container that has no policy, and a running container to which a new policy begins to apply.
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { UncheckedStart } from '@runtime-enforcer/api/resources/container-event';
@@ -48,8 +48,9 @@ export class LateBindings {
   }
 
   /**
-   * Reports a running container that was bound because a policy was loaded. The container counts as bound late if it
-   * had to wait for that policy, but not if the policy only now begins to apply to it.
+   * Reports a running container that the agent has bound after loading a policy. The container counts as bound late if
+   * that policy should have applied from the container's start. It does not count if, for example, a cluster policy was
+   * created while the container was running.
    */
   onPolicyLoaded(container: LateContainer): void {
     const { containerId, policies, latePolicies, wasLateOrInherited = false } = container;
@@ -72,9 +73,9 @@ export class LateBindings {
   }
 
   /**
-   * Returns the period in which the container ran unchecked although one of its policies already existed when it
-   * started. Returns undefined if there is no such policy, because every policy that was applied late is newer than the
-   * container or is a trial.
+   * Returns the period in which a container ran unchecked, from its start until now, and the name of the policy that
+   * should have checked it. Only a policy that existed before the container started counts, and a trial never counts.
+   * Returns undefined if there is no such policy.
    */
   #findUncheckedStart({ start, policies, latePolicies }: LateContainer): UncheckedStart | undefined {
     if (start === undefined) return undefined;

@@ -1,5 +1,5 @@
-// The part of the agent that cluster mode and standalone mode share. It connects the container runtime, the source of
-// policies and the kernel.
+// The part of the agent that is the same whether policies come from the API server or from a directory. It receives the
+// container runtime's events, fetches the policies of each container, and puts them into force in the kernel.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
@@ -73,7 +73,10 @@ interface NodeAgentParts {
   readonly initRuns?: InitRunSource;
   readonly notices?: ContainerNotices;
   readonly onImplicitChanged?: (namespace: string) => void;
-  /** Called when the connection to the runtime, the state of the eBPF program or the node's override has changed. */
+  /**
+   * Called when the agent connects to the runtime or disconnects, when the state of the eBPF program changes, and when
+   * the command `agent override` changes the mode of the whole node.
+   */
   readonly onStateChange?: (() => void) | undefined;
   readonly log: Logger;
   readonly metrics: AgentMetrics;
@@ -101,7 +104,10 @@ export class NodeAgent {
   readonly #containerWatch: ContainerWatch;
   /** Whether the agent has begun to read the eBPF program's records of violations and learned programs. */
   #isActive = false;
-  /** Whether a newly loaded eBPF program waits for the policies before it replaces the previous agent's program. */
+  /**
+   * Whether this agent has loaded a new eBPF program, but has put off activating it until the policies are loaded.
+   * Meanwhile the previous agent's program stays in force.
+   */
   #awaitsPolicies = false;
 
   constructor(parts: NodeAgentParts) {
@@ -226,8 +232,9 @@ export class NodeAgent {
     await this.#clock.stop();
     await this.#processCheck.settled();
     await this.#counterReading.stop();
-    // Stop reading the kernel's records now, before the counters are read for the last time. A record that this agent
-    // read afterwards would not reach the violation log. Unread records stay in the kernel for the next agent.
+    // Stop reading the kernel's records of violations before the counters are read for the last time. A record that
+    // this agent read after that point would never be reported. Unread records stay in the kernel, where the next agent
+    // finds them.
     await this.#parts.kernel.enforcer.stopEvents();
     await this.#counterReading.read();
     await this.#previousContainers.settled();
@@ -259,8 +266,9 @@ export class NodeAgent {
   }
 
   /**
-   * Activates the eBPF program once the maps match the runtime's containers. If this agent has created new maps, it
-   * first waits for the policies, so that the previous agent's program enforces until the new maps are complete.
+   * Called when the agent has bound the running containers, and activates the eBPF program. If this agent had to create
+   * new BPF maps, the activation first waits until the policies are loaded into those maps. Meanwhile the previous
+   * agent's program keeps enforcing them.
    */
   async #onReconciled(): Promise<void> {
     const { kernel, policies, log, metrics } = this.#parts;
@@ -361,8 +369,8 @@ export class NodeAgent {
   }
 
   /**
-   * Returns the handlers for the runtime's events. They wrap `#handlers`, and also pass each event to the other
-   * components.
+   * Returns the handlers for the container runtime's events. `#handlers` decides whether a container may start. The
+   * returned handlers call `#handlers`, and also inform other components, such as `#containerWatch`.
    */
   #createNriHandlers(): NriHandlers {
     const { options } = this.#parts;

@@ -20,8 +20,8 @@ const CONTAINERS_PER_MESSAGE = 8;
 const MESSAGE_MAX_BYTES = 4 * 1_048_576;
 const LARGE_BYTES = MESSAGE_MAX_BYTES / CONTAINERS_PER_MESSAGE;
 /**
- * The agent looks for large pods only after this many failed connections, because a single failure can have other
- * causes.
+ * Pods with very large environment variables can keep the agent from connecting to the runtime. The agent looks for
+ * such pods only after this many failed connections, because a single failure can have other causes.
  */
 const FAILURES_MIN = 2;
 const EXAMINE_AGAIN_MS = 30_000;
@@ -29,11 +29,14 @@ const PODS_SHOWN_MAX = 10;
 
 export interface OversizedPods {
   /**
-   * Call this when a connection ends before the runtime has sent its containers. It searches for large pods in the
-   * background.
+   * Call this when a connection ends before the runtime has sent its list of containers. After repeated failures, it
+   * searches in the background for pods whose environment variables make that list too large.
    */
   failed(): void;
-  /** Call this when the runtime has sent its containers. It forgets the failures and the large pods. */
+  /**
+   * Call this when the runtime has sent its list of containers. It resets the count of failed connections, and forgets
+   * the oversized pods that were found.
+   */
   reset(): void;
   readonly pods: number;
   /** The ten largest of the oversized pods, with the largest first. */
@@ -45,7 +48,10 @@ export function createOversizedPods(parts: {
   readonly openTree: () => Pick<CgroupTree, 'root'>;
   readonly logDirectory: string;
   readonly binder?: Pick<ContainerBinder, 'container'>;
-  /** Says what happens until the pods are smaller. It becomes the end of the log message. */
+  /**
+   * The end of the log message about pods whose environment variables are too large. It says what the effect is, such
+   * as "containers are bound after their start".
+   */
   readonly consequence: string;
   readonly log: Logger;
   readonly failures: (place: string) => void;

@@ -14,11 +14,11 @@ import type { LoadedPolicies } from '../policies/policy-table.ts';
 /** Loads changes of policies into the kernel, and binds the affected containers again. Its methods never reject. */
 export interface PolicyApplier {
   /**
-   * Loads a policy, and resolves when it is in force or has failed.
+   * Loads a policy into the kernel. Resolves when the policy is in force, or when loading it has failed.
    * @param origin log fields that say where the policy came from
    */
   apply(policy: WorkloadPolicy, origin: object): Promise<void>;
-  /** Marks an invalid policy as failed. Its previous version stays in force. */
+  /** Records that the latest version of a policy is invalid. The previous version stays in force. */
   reject(key: string, message: string, origin: object): Promise<void>;
   /** Removes a policy that was deleted. Running containers whose pod names the policy keep their last allow-list. */
   remove(key: string): Promise<void>;
@@ -27,7 +27,10 @@ export interface PolicyApplier {
 export function createPolicyApplier(parts: {
   table: LoadedPolicies;
   binder: Pick<ContainerBinder, 'implicit' | 'policyChanged' | 'containers' | 'settled'>;
-  /** Called when the policies that apply to a namespace without being named may have changed. */
+  /**
+   * Called when there may be a change in the policies that apply to a namespace's pods without a policy label, such as
+   * the cluster policy.
+   */
   onImplicitChanged?: ((namespace: string) => void) | undefined;
   onBoundLate: (container: LateContainer) => void;
   /**
@@ -54,16 +57,16 @@ export function createPolicyApplier(parts: {
   };
 
   /**
-   * Records whether a policy applies to pods that do not name it, as a namespace's default does. Returns the keys of
-   * the policies whose containers must be bound again.
+   * Records whether a policy applies to pods without a policy label, because it sets `binding.allPods` or
+   * `binding.namespaceDefault`. Returns the `namespace/name` of each policy whose containers must be bound again.
    */
   const updateImplicit = (key: string, policy: WorkloadPolicy | undefined): readonly string[] => {
     if (!binder.implicit.update(key, policy)) return [key];
     const { namespace } = parsePolicyKey(key);
     parts.onImplicitChanged?.(namespace);
-    // Another policy may now take this policy's place, for example as the namespace's default, so its containers must
-    // be bound too. Returning one such policy is enough, because the binder then visits all containers of the
-    // namespace.
+    // Another policy may now apply to the pods that this policy covered, for example a second policy with
+    // `binding.namespaceDefault`. Return that policy too, so that those pods are bound to it. One such policy is
+    // enough, because binding its containers goes through all containers of the namespace.
     const other = binder.implicit.keys(namespace).find((each) => each !== key);
     return other === undefined ? [key] : [key, other];
   };
@@ -87,13 +90,15 @@ export function createPolicyApplier(parts: {
     }
   };
 
-  // If a policy failed because the maps were full, the table loads it by itself when there is room. Its containers must
-  // then be bound again, because some need another map entry for the new version.
+  // If a policy could not be loaded because the BPF maps were full, `table` loads it later, when there is room. The
+  // policy's containers must then be bound again, because some of them need another map entry for the new version.
+  // `failed` holds the policies that could not be loaded, so that the agent notices when one becomes ready.
   const failed = new Set<string>();
   const recovering = new Set<string>();
   const onRecovered = async (key: string): Promise<void> => {
-    // Binding the containers can make the policy fail and then load again, which would call this function again. Return
-    // in that case to avoid an endless loop. The periodic check of the containers retries the binding.
+    // Binding the containers can make this policy fail to load and then load again, which calls `onRecovered` once
+    // more. Ignore that nested call, or the two would alternate forever. The agent's periodic check of all containers
+    // retries the binding later.
     if (recovering.has(key)) return;
     recovering.add(key);
     await catchErrors(key, () => bindAgain(key));
@@ -110,9 +115,9 @@ export function createPolicyApplier(parts: {
       const key = toPolicyKey(policy.metadata);
       return catchErrors(key, async () => {
         failed.delete(key);
-        // An edit can change which pods the policy covers, for example from `allPods` to only those that name it. If it
-        // covers fewer pods, unbind the others first, so that they never get the new rules. If it covers more, load the
-        // new rules first, so that the added pods never get the old rules.
+        // An edit can change which pods the policy covers, for example from `allPods` to only the pods that name it. If
+        // the policy now covers fewer pods, first unbind the pods that it no longer covers, so that they never get the
+        // new rules. If it covers more pods, first load the new rules, so that the added pods never get the old rules.
         const growth = reachOf(policy.spec) - reachOf(applied.get(key) ?? policy.spec);
         let concerned = growth > 0 ? undefined : updateImplicit(key, policy);
         if (growth < 0) {
@@ -164,7 +169,10 @@ export function createPolicyApplier(parts: {
 }
 
 /**
- * Ranks a policy by the pods that it covers: 0 for those that name it, 1 for a namespace default, and 2 for all pods.
+ * Returns how widely a policy applies:
+ * - 0: only to the pods that name the policy in their label.
+ * - 1: also to the pods of the namespace that name no policy (`binding.namespaceDefault`).
+ * - 2: to all pods of the namespace (`binding.allPods`).
  */
 function reachOf({ binding }: WorkloadPolicySpec): number {
   if (binding.allPods === true) return 2;

@@ -14,7 +14,10 @@ export interface PolicyUser {
   readonly workload?: { readonly name: string };
 }
 
-/** A policy that applies in a namespace without being named, and whose rules the agent has not fetched yet. */
+/**
+ * A policy that the agent knows to exist, but has not fetched from the API server yet. It is a policy that pods need
+ * not name in their label, such as the cluster policy.
+ */
 export interface UnreadPolicy {
   readonly name: string;
   /** Whether the policy is known to be in protect mode. */
@@ -27,12 +30,15 @@ export interface UnreadPolicy {
  */
 export interface PolicySource {
   /**
-   * Loads the policies of a starting pod ahead of all others. It waits only briefly for the API server, but once a
-   * policy has arrived, it waits until that policy is loaded. Afterwards, `existence` and `unreadIn` show what is
-   * missing.
+   * Fetches and loads the policies of a starting pod, before any other policies. It waits only briefly for the API
+   * server's answer. If a policy arrives in that time, it also waits until the policy is in the kernel. The caller can
+   * then use `existence` and `unreadIn` to see whether a policy is still missing.
    */
   prepare(pod: PolicyUser): Promise<void>;
-  /** Loads the policies of pods that already run. Waits briefly, and continues in the background. */
+  /**
+   * Loads the policies of pods that are already running. If that takes more than a moment, the promise resolves anyway,
+   * and the loading continues in the background.
+   */
   prepareRunning(pods: readonly PolicyUser[]): Promise<void>;
   /**
    * Declares that all running pods have been passed to `prepareRunning`, so that the source knows which policies are
@@ -45,8 +51,8 @@ export interface PolicySource {
    */
   anticipate(containers: Iterable<PolicyUser>): void;
   /**
-   * Resolves when every policy of the pods that ran at the agent's start has been loaded or has failed. It is absent if
-   * the source loads all policies before the agent connects to the runtime.
+   * Resolves when the agent has tried to load every policy of the pods that were running at its start, whether or not
+   * that succeeded. The field is absent if all policies are loaded before the agent connects to the runtime.
    */
   readonly complete?: Promise<void>;
   /** Returns the latest valid version of a policy, if the policy is loaded. */

@@ -82,8 +82,8 @@ export class PreviousContainers {
   }
 
   /**
-   * Returns the previous agent's containers that have ended, and whose counts are still in the BPF maps. Only the first
-   * call returns any.
+   * Returns the containers that the previous agent knew and that have ended since, if the BPF maps still hold their
+   * counts of violations. Every call after the first returns an empty list.
    */
   takeEnded(): readonly BoundContainer[] {
     const previous = this.#previous.map(toEndedContainer);

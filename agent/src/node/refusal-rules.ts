@@ -1,5 +1,6 @@
-// Decides which containers the agent may refuse, from their policies and the fail-open settings. During a handover,
-// both the running agent and the new agent use these rules, so that they refuse the same containers.
+// Decides whether the agent may stop a container from starting when it cannot enforce the container's policy. That
+// depends on the policy, and on the variables `NRI_FAILOPEN` and `POLICY_FAILOPEN`. While a new agent takes the node
+// over from an old one, both use this code, so that they stop the same containers.
 
 import {
   isStaticPod,
@@ -11,8 +12,9 @@ import type { PolicySource, UnreadPolicy } from './policy-source.ts';
 import { type Applied, policyRefusal, type Refusal } from './refusals.ts';
 
 /**
- * A setting that lets containers start although their policy cannot be enforced, with the names under which users set
- * it.
+ * Describes `NRI_FAILOPEN` or `POLICY_FAILOPEN`, which let containers start although their policy cannot be enforced.
+ * `isOpen` is the value, `variable` is the name of the environment variable, and `chartValue` is its name in the Helm
+ * chart.
  */
 export interface FailOpenSetting {
   readonly isOpen: boolean;
@@ -43,8 +45,9 @@ export class RefusalRules {
   }
 
   /**
-   * Returns the fail-open setting that applies to a pod. That is POLICY_FAILOPEN if it is set and the pod's label names
-   * a policy that does not exist, and NRI_FAILOPEN in all other cases.
+   * Returns the environment variable that decides whether a pod's containers may start without their policy. That is
+   * normally `NRI_FAILOPEN`. If the pod's label is invalid or names a policy that does not exist, `POLICY_FAILOPEN`
+   * decides instead, provided that it is set.
    */
   failOpenSetting(pod: NriPodSandbox, applied?: Applied): FailOpenSetting {
     const { policyFailOpen } = this.#parts;
@@ -56,8 +59,9 @@ export class RefusalRules {
   }
 
   /**
-   * Returns a policy in protect mode that applies to the pod's namespace, and whose rules the agent has not fetched
-   * yet. It returns none for static pods and pods on the host network, because a node needs those pods to become ready.
+   * Returns a policy in protect mode that applies to the pod's namespace, but that the agent has not fetched yet. Such
+   * a policy keeps the pod's containers from starting. Static pods and pods on the host network always get undefined,
+   * because a node needs those pods in order to become ready.
    */
   unreadProtection(pod: NriPodSandbox, container: NriContainer): UnreadPolicy | undefined {
     if (isStaticPod(pod.annotations) || pod.hostNetwork === true || container.hostNetwork === true)
@@ -66,8 +70,9 @@ export class RefusalRules {
   }
 
   /**
-   * Returns the fail-open setting that decides whether a container starts if the agent has no time to bind it. Returns
-   * undefined if none of the container's policies may refuse it.
+   * Returns the variable, `NRI_FAILOPEN` or `POLICY_FAILOPEN`, that decides whether a container may start although the
+   * agent had no time to bind it. Returns undefined if the container starts in any case, because none of its policies
+   * may keep it from starting.
    */
   settingWhenLate(pod: NriPodSandbox, container: NriContainer): FailOpenSetting | undefined {
     const { isExempt, isRefusable, unresolved, applied } = this.#parts.select(pod, container);

@@ -1,4 +1,5 @@
-// Explains why a container is refused, and remembers refusals so that the kubelet's retries are reported once.
+// Writes the messages that explain why the agent does not let a container start. It also remembers such containers, so
+// that each is reported once, and not at every retry of the kubelet.
 
 import type { AppliedPolicy, PolicyRole, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
@@ -14,8 +15,9 @@ const REFUSALS_MAX = 4_096;
 /** Why a container may not be created or started. */
 export interface Refusal {
   /**
-   * The kind of cause. The agent compares this field to recognize a repeated refusal. It cannot compare `reason`, which
-   * can name other processes or files each time.
+   * The category of the problem that keeps the container from starting. If the kubelet retries and the category is the
+   * same, the agent does not report the problem again. Comparing `reason` would not work, because that text can name
+   * other processes or files each time.
    */
   readonly kind: 'unknown' | 'invalid' | 'failed' | 'not known' | 'not enforceable' | 'late' | 'unbindable';
   /** The cause in words. It becomes part of a longer sentence, so it has no final period. */
@@ -39,8 +41,8 @@ export function describeRefusal(pod: NriPodSandbox, container: NriContainer, rea
 }
 
 /**
- * Returns the reason to refuse a pod's containers if the policy that its label names is missing, invalid or not known
- * yet.
+ * Checks the policy that a pod names in its label. If that policy is missing, invalid or not fetched yet, returns the
+ * reason why the pod's containers may not start. Otherwise returns undefined.
  */
 export function policyRefusal(
   pod: NriPodSandbox,
@@ -85,11 +87,20 @@ export function policyReason(
   }
 }
 
-/** Remembers refused containers, so that a refusal is reported only once while the kubelet retries the container. */
+/**
+ * Remembers the containers that the agent did not let start. The kubelet retries such a container again and again, and
+ * the agent reports it only once.
+ */
 export interface RefusalMemory {
-  /** Records a refusal. Returns false if the previous refusal of this container of the pod was of the same kind. */
+  /**
+   * Records that the agent did not let a container start. Returns false if that also happened at the container's
+   * previous attempt, with the same `refusal.kind`.
+   */
   isNew(pod: NriPodSandbox, container: NriContainer, refusal: Refusal): boolean;
-  /** Forgets the refusal of a container that now starts. Returns whether the container had been refused. */
+  /**
+   * Forgets that the agent kept a container from starting, because the container starts now. Returns whether there was
+   * anything to forget.
+   */
   forget(pod: NriPodSandbox, container: NriContainer): boolean;
 }
 

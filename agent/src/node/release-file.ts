@@ -10,7 +10,8 @@ import { ensureDirectory } from '../base/writable-directory.ts';
 
 const NAME = 'released';
 /**
- * How often the file is checked if its directory cannot be watched. With a watch, it is checked every `FALLBACK_MS`.
+ * How often the agent looks for the file that `agent release` creates, if it cannot watch the file's directory. If it
+ * can watch the directory, it looks only every `FALLBACK_MS`.
  */
 const POLL_MS = 1_000;
 const FALLBACK_MS = 60_000;
@@ -54,8 +55,8 @@ export function describeRelease({ since }: ReleaseFile): string {
 }
 
 /**
- * Waits until the file of `agent release` exists or is absent, as `is` says, or until `signal` aborts. If the file
- * cannot be read, it keeps waiting. Never rejects.
+ * Waits until the file that `agent release` creates exists (`is` is `set`) or no longer exists (`is` is `removed`). It
+ * also stops waiting when `signal` aborts. If the file cannot be read, it keeps waiting. Never rejects.
  */
 export async function waitForReleaseFile(
   is: 'set' | 'removed',

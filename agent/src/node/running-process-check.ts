@@ -1,5 +1,6 @@
-// Checks the processes that were already running when their container was bound, or when its policy became stricter.
-// The kernel checks only later execs, so this file reports those programs as violations, or learns them.
+// The kernel checks a program only when it starts. This file handles the programs that were already running when their
+// container was bound, or when its policy became stricter. It reports those that the policy does not allow as
+// violations. If the container is being learned, it adds the programs to the proposal.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -25,14 +26,14 @@ import { needsInitRuns, type InitRunSource } from './identity-source.ts';
 const PARALLEL = 4;
 const MAX_LOGGED_PROGRAMS = 20;
 /**
- * How long a check waits to learn when a pod's init containers ran. Without that, their files would count as
- * violations.
+ * How long the check of running programs waits to find out when a pod's init containers ran. Without those times, it
+ * would report the files that `initFiles: Allow` allows as violations.
  */
 const INIT_RUNS_MS = 30_000;
 /**
- * The pauses between the checks of a process that looks like the runtime entering a container, as for a probe. The
- * pauses add up to five minutes. A real process of the runtime does not last that long, because the kubelet gives up
- * after two minutes.
+ * The pauses between the checks of a process that looks like `runc init`, with which the runtime starts a probe or a
+ * `kubectl exec` in a container. The pauses add up to five minutes. A process that lasts that long must be an
+ * imitation, because the kubelet gives up on a real one after two minutes.
  */
 const ENTERING_DELAYS_MS = [1_000, 4_000, 15_000, 40_000, 60_000, 60_000, 60_000, 60_000];
 
@@ -76,7 +77,8 @@ export function createRunningProcessCheck(parts: {
   const examine = async (check: Check): Promise<void> => {
     const { container, policy: { slot } = container } = check;
     if (check.policy === undefined && learner === undefined) return;
-    // Yield first, because all containers of the node can be due at once, and requests of the runtime have priority.
+    // Let the event loop run first. All containers of the node may need this check at the same moment, and that must
+    // not delay the replies to the container runtime.
     await nextTurn();
     const { programs, entering = [], incomplete } = await binder.running(container);
     if (container.isLearned && slot === container.slot) learner?.running(container, programs);
@@ -127,10 +129,11 @@ export function createRunningProcessCheck(parts: {
   };
 
   /**
-   * Keeps checking processes that look like the container runtime entering the container, such as `runc init`, because
-   * a tenant can imitate them. A real one soon executes its command, which the kernel checks, so it needs no report. An
-   * imitation keeps running or leaves a child that runs the same file, and is reported. The processes are recognized by
-   * their parent, so forking does not hide them.
+   * Keeps checking the processes that look like `runc init`, with which the runtime starts a command in a running
+   * container. A real one soon executes its command, which the kernel checks, so it needs no report. But a tenant can
+   * imitate such a process. An imitation keeps running, or leaves behind a child that runs the same file, and is then
+   * reported. Each check finds the processes again by their parent's ID and not by their own, so that an imitation
+   * cannot escape by forking.
    */
   const followEntering = async (check: Check, first: readonly EnteringProcess[]): Promise<void> => {
     const message =
@@ -184,8 +187,8 @@ export function createRunningProcessCheck(parts: {
       const decision = decide(rules, attempt, pathBytesMax);
       if (decision.outcome !== 'violation') continue;
       const before = earlier && decide(earlier, attempt, pathBytesMax);
-      // A program that also violated the previous version was reported then. Report it again only if the mode has
-      // become protect.
+      // If the previous version of the policy did not allow this program either, the program has already been reported.
+      // Report it again only if the mode has changed from monitor to protect.
       if (before?.outcome === 'violation' && (before.action === 'protect' || decision.action === 'monitor'))
         continue;
       const executablePath = displayExecutable(file.path, file.kind);
@@ -232,8 +235,9 @@ export function createRunningProcessCheck(parts: {
   function add(check: Check): void {
     const { container, policy: bound, previous } = check;
     const key = `${container.containerId} ${bound?.key ?? ''}`;
-    // Skip a policy that the kernel cannot enforce on this container. If the container's root is not an overlay, for
-    // example, the agent does not know which files are from the image, and so could not apply `drift: Deny` either.
+    // If the kernel cannot enforce the policy on this container, do not check the running programs either, because the
+    // agent lacks the same information. For example, if the container's root file system is not an overlay, neither can
+    // tell which files are from the image, which `drift: Deny` needs to know.
     if (bound?.slot === 0 || (container.state === 'notEnforceable' && container.isPending !== true)) return;
     if (queue.isIdle()) idle = Promise.withResolvers();
     // If the policy changes several times before the check runs, compare with the version from before the first change.

@@ -1,5 +1,6 @@
-// Decides for each container whether it may start. A container whose policy cannot be enforced is refused at
-// CreateContainer or StartContainer, unless a fail-open setting lets it start. Containers that have ended are unbound.
+// Decides for each container whether it may start. If the container's policy cannot be enforced, the agent "refuses"
+// the container: it answers the runtime's CreateContainer or StartContainer call with an error. `NRI_FAILOPEN` and
+// `POLICY_FAILOPEN` let such containers start instead. This file also unbinds the containers that have ended.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PolicySelection, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
@@ -34,7 +35,8 @@ import type { PolicySource } from './policy-source.ts';
 import { shownName } from '../base/shown-name.ts';
 
 /**
- * Describes a failure to enforce a policy on a container, with the facts that decide whether the container is refused.
+ * Describes why a policy cannot be enforced on a container. The agent keeps the container from starting if the policy
+ * may do that (`isRefusable`), unless `NRI_FAILOPEN` or `POLICY_FAILOPEN` lets it start (`setting.isOpen`).
  */
 interface Obstacle {
   readonly refusal: Refusal;
@@ -53,13 +55,13 @@ const ENDED_PAUSES_MS = [0, 50, 250, 1_000, 5_000];
 export interface RuntimeHandlers extends NriHandlers {
   createContainer(pod: NriPodSandbox, container: NriContainer): void;
   /**
-   * Call this after `createContainer` if the agent may not be able to bind the container in time for its start. If a
-   * start that the agent cannot check in time would be refused, this throws and so refuses the creation instead.
+   * Call this after `createContainer` if the agent is so busy that it may not bind the container in time. Throws if the
+   * container may not start without being bound. The error makes the creation fail, and the kubelet then tries again.
    */
   readonly checkLateCreation: (pod: NriPodSandbox, container: NriContainer) => void;
   /** Reports the result of binding running containers, as metrics, log lines and Events. */
   readonly report: (result: ReconcileReport) => void;
-  /** Like `report`, but only for the containers that are not bound as they should be. */
+  /** Like `report`, but reports only what went wrong, such as a container whose policy is not loaded yet. */
   readonly reportProblems: (result: ReconcileReport) => void;
   /** Unbinds a container that has ended. */
   readonly remove: (containerId: string) => Promise<void>;
@@ -68,9 +70,15 @@ export interface RuntimeHandlers extends NriHandlers {
 interface RuntimeHandlerParts extends ReportingParts, RefusalRuleParts {
   readonly binder: ContainerBinder;
   readonly policies: Pick<PolicySource, 'prepare' | 'existence' | 'unreadIn'>;
-  /** Fetches the policies and pod facts of a container that had to start before it was bound. It must not reject. */
+  /**
+   * Fetches what the agent needs to bind a container that has already started: its policies and, if necessary, its pod
+   * from the API server. It must not reject.
+   */
   readonly prepareRunning?: (pod: NriPodSandbox, container: NriContainer) => Promise<void>;
-  /** The containers that this agent refused during the handover, before it owned the node. */
+  /**
+   * The containers that this agent kept from starting while it was still taking the node over from the previous agent.
+   * They are not reported again.
+   */
   readonly refusalMemory?: RefusalMemory | undefined;
   readonly endedPausesMs?: readonly number[];
 }
@@ -123,8 +131,8 @@ class StartGate {
   }
 
   /**
-   * Refuses a container at its creation, for the reasons that are known before it has a process, such as a missing
-   * policy.
+   * Throws at a container's creation if it is already clear that the container may not start, for example because its
+   * policy does not exist.
    */
   checkCreation(pod: NriPodSandbox, container: NriContainer): void {
     const { select, binder, failOpen } = this.#parts;
@@ -154,9 +162,9 @@ class StartGate {
   }
 
   /**
-   * Is called if the agent is not ready when a container is created. If the agent would have to refuse the container's
-   * start for that reason, it refuses the creation now. The kubelet always retries a refused creation, whereas a
-   * refused start ends a pod with `restartPolicy: Never`.
+   * Called if the agent is not ready to bind containers when this container is created. Throws if the container may not
+   * start without being bound. It is better to fail the creation than the start: the kubelet always retries a failed
+   * creation, whereas a failed start ends a pod with `restartPolicy: Never`.
    */
   checkLateCreation(pod: NriPodSandbox, container: NriContainer): void {
     const setting = this.#rules.settingWhenLate(pod, container);
@@ -211,7 +219,10 @@ class StartGate {
     return await this.#parts.binder.bind(pod, container, started);
   }
 
-  /** Refuses a container that could not be bound in time, or lets it start and binds it afterwards. */
+  /**
+   * Called when the time for the reply to StartContainer runs out before the container is bound. Throws if the
+   * container may not start without being bound. Otherwise it lets the container start, and binds it afterwards.
+   */
   async #decideAtDeadline(
     pod: NriPodSandbox,
     container: NriContainer,
@@ -250,9 +261,11 @@ class StartGate {
   }
 
   /**
-   * If several policies of a container have failed, chooses the failure that decides whether the container starts. A
-   * failure that refuses the container comes first. Next comes one that would refuse it without a fail-open setting.
-   * Otherwise the first failure is used.
+   * Returns the error that decides whether a container starts, when several of its policies cannot be enforced. It
+   * prefers, in this order:
+   * 1. An error that keeps the container from starting.
+   * 2. An error that would keep it from starting, but that `NRI_FAILOPEN` or `POLICY_FAILOPEN` overrides.
+   * 3. The first error.
    */
   #strictestObstacle(pod: NriPodSandbox, selection: PolicySelection<Selectable>, error: unknown): Obstacle {
     const causes: readonly unknown[] = error instanceof AggregateError ? error.errors : [];
@@ -269,7 +282,10 @@ class StartGate {
     return { refusal, applied, isRefusable, setting: this.#rules.failOpenSetting(pod, applied), cause };
   }
 
-  /** Reports a container that could not be bound, and that starts anyway because none of its policies may refuse it. */
+  /**
+   * Reports a container that could not be bound. The container starts anyway, because none of its policies may keep it
+   * from starting.
+   */
   #reportUnbindable(
     pod: NriPodSandbox,
     container: NriContainer,
@@ -305,8 +321,8 @@ class StartGate {
   }
 
   /**
-   * Makes the kernel deny all execs of a refused container. That is needed because CRI-O starts a container even if the
-   * agent has answered StartContainer with an error.
+   * Makes the kernel deny all execs of a container that must not start. Answering StartContainer with an error is not
+   * enough, because CRI-O starts the container anyway.
    */
   async #denyExecs(pod: NriPodSandbox, container: NriContainer, reason: string): Promise<void> {
     const { binder, notices, counters, log } = this.#parts;
@@ -325,7 +341,8 @@ class StartGate {
   }
 
   /**
-   * Returns the error that refuses a container. It also reports the refusal, but not again for the kubelet's retries.
+   * Returns the error with which the agent keeps a container from starting. It also logs and counts the problem, unless
+   * the container's previous attempt failed for the same kind of reason.
    */
   #refuse(
     pod: NriPodSandbox,
@@ -354,9 +371,10 @@ async function remove({ binder, events }: RuntimeHandlerParts, containerId: stri
 }
 
 /**
- * Unbinds a container as soon as its last process has ended, and returns false if it still runs after the last check.
- * Waiting for RemoveContainer would be too late: the runtime may keep an ended container until its pod is removed, and
- * meanwhile the kernel can give the number of its mount namespace to another container.
+ * Unbinds a container as soon as its last process has ended. It checks several times, and returns false if the
+ * container is still running at the last check. Waiting for RemoveContainer would be too late, because the runtime may
+ * keep an ended container until its pod is removed. Meanwhile the kernel can reuse the number of the container's mount
+ * namespace, and another container could be mistaken for this one.
  */
 async function removeOnceEnded(parts: RuntimeHandlerParts, containerId: string): Promise<boolean> {
   const { binder, endedPausesMs = ENDED_PAUSES_MS } = parts;
@@ -372,8 +390,8 @@ async function removeOnceEnded(parts: RuntimeHandlerParts, containerId: string):
 }
 
 /**
- * Returns the policy that a failure is about. A failure that names no policy concerns all of them, and is attributed to
- * the last policy that may refuse the container.
+ * Returns the policy that could not be enforced, according to the error `cause`. An error that names no policy affects
+ * all of the container's policies. The result is then the last policy that may keep the container from starting.
  */
 function findFailedPolicy(
   pod: NriPodSandbox,

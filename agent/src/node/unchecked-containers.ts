@@ -22,7 +22,8 @@ function findCause(
   { state, slot, namespace }: BoundContainer,
   policies: Pick<PolicySource, 'unreadIn'>,
 ): UncheckedCause | undefined {
-  // A refused container that has a map entry is not unchecked, because the kernel denies all of its execs.
+  // The state `refused` means that the agent told the runtime not to start the container. If such a container has an
+  // entry in the `containers` map (`slot` is not 0), the kernel denies all its execs, so it does not run unchecked.
   if (state === 'refused') return slot === 0 ? 'refused' : undefined;
   if (state === 'notEnforceable') return 'notEnforceable';
   if (policies.unreadIn(namespace).length > 0) return 'policyUnread';

@@ -8,9 +8,9 @@ import { createTtrpcClient, type TtrpcClient } from './ttrpc-client.ts';
 import { createTtrpcServer, type TtrpcCall } from './ttrpc-server.ts';
 
 /**
- * The agent stops reading from the socket while more than this many bytes of its replies wait to be sent. Only a reply
- * triggers that pause, and never a call that the agent itself sends, because both ends could then wait for each other
- * forever.
+ * The agent stops reading from the socket while more than this many bytes wait to be sent. It checks the limit only
+ * after writing a reply, and not after writing a call of its own. Pausing after a call could leave the agent and the
+ * runtime each waiting for the other to read.
  */
 const REPLY_BACKLOG_MAX_BYTES = 1_048_576;
 
@@ -18,7 +18,10 @@ export interface NriConnection {
   readonly client: Pick<TtrpcClient, 'call'>;
   /** Resolves with the reason when the socket closes. Never rejects. */
   readonly closed: Promise<Error>;
-  /** Closes the socket. Only the first reason counts: `closed` resolves with it, and pending calls reject with it. */
+  /**
+   * Closes the socket. The promise `closed` resolves with `reason`, and the calls in progress reject with it. If
+   * `close` is called several times, the first `reason` is used.
+   */
   close(reason: Error): void;
 }
 

@@ -9,15 +9,15 @@ const BUDGET_SHARE = 0.75;
 
 /**
  * The fraction of the runtime's request timeout within which the agent answers Synchronize, the call that lists all
- * containers. It is smaller than `BUDGET_SHARE`, because the runtime needs part of the timeout to encode the list.
- * Replying early is the safer error: it only makes container events wait, whereas after a late reply new containers
- * would start unchecked.
+ * containers. It is smaller than `BUDGET_SHARE`, because the runtime needs part of the timeout to encode the list. If
+ * the agent replies too early, later container events merely have to wait. If it replies too late, new containers start
+ * unchecked.
  */
 const SYNCHRONIZE_SHARE = 0.4;
 
 /**
- * The fraction of the time for a reply that the agent keeps in reserve. If a container is not bound when only the
- * reserve is left, the agent uses the reserve to decide whether to refuse the container.
+ * The fraction of the time for the reply to StartContainer that the agent keeps in reserve. If only this much time is
+ * left and the container is not bound yet, the agent stops waiting, and decides whether the container may start anyway.
  */
 const DECISION_SHARE = 0.15;
 

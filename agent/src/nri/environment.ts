@@ -12,8 +12,8 @@ const MAX_PATH_VARIABLE_BYTES = 4_096;
 
 /**
  * A protobuf reader that returns all consecutive environment variables of a container as one buffer, instead of one
- * buffer for each. {@link readEnvironment} then takes that buffer apart. The reader does so for every field of the type
- * `bytes`, so use it only for messages in which `Container.env` is the only such field.
+ * buffer for each. {@link readEnvironment} later splits that buffer. The reader treats every field of the type `bytes`
+ * in this way. So use it only for messages in which `Container.env` is the only field of that type.
  */
 export class EnvironmentReader extends protobuf.BufferReader {
   /** Returns the raw bytes of all consecutive variables: length, variable, tag, length, variable, and so on. */
@@ -30,8 +30,8 @@ export class EnvironmentReader extends protobuf.BufferReader {
 }
 
 /**
- * What the agent keeps of a container's environment. It refers to no memory of the message, so the message can be
- * freed.
+ * The parts of a container's environment variables that the agent keeps. They are copied out of the runtime's message,
+ * so that the message can be garbage-collected.
  */
 interface KeptEnvironment {
   readonly searchPath: string | undefined;

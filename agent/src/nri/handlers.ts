@@ -7,8 +7,8 @@ export interface NriRuntime {
 }
 
 /**
- * The error that a handler throws to refuse a container. The handler reports the refusal itself, so the NRI plugin logs
- * this error only at debug level, and the kubelet's retries do not fill the log.
+ * The error that a handler throws to keep a container from starting. The handler has already reported the problem, so
+ * the NRI plugin logs this error only at debug level. Otherwise the kubelet's retries would fill the log.
  */
 export class ContainerRefusedError extends Error {
   override readonly name = 'ContainerRefusedError';
@@ -36,11 +36,12 @@ export interface NriHandlers {
    */
   createContainer(pod: NriPodSandbox, container: NriContainer, budgetMs: number): Promise<void> | void;
   /**
-   * Called when the container's first process exists, but has not executed the entrypoint yet. To refuse the container,
-   * it rejects. CRI-O starts a refused container anyway, so the handler must first deny the container's execs.
+   * Called when the container's first process exists, but has not executed the entrypoint yet. The handler rejects if
+   * the container must not start. CRI-O starts the container in spite of that error, so the handler must first make the
+   * kernel deny all of the container's execs.
    *
-   * When `deadline` aborts, the handler must at once let the container start or refuse it. If the handler does neither,
-   * the container is refused shortly afterwards.
+   * When `deadline` aborts, the handler must resolve or reject at once. If it does neither, the runtime gets an error
+   * shortly afterwards.
    */
   startContainer(pod: NriPodSandbox, container: NriContainer, deadline: AbortSignal): Promise<void>;
   /**

@@ -102,8 +102,9 @@ function createCodecs() {
       encode: (message) => type.encode(type.fromObject(message)).finish(),
       decode(bytes) {
         try {
-          // `toObject` copies the message, to fill in defaults and to convert 64-bit numbers. A message with containers
-          // skips that copy, because it has no 64-bit number and inherits the defaults from its prototype.
+          // `toObject` copies a decoded message, to fill in default values and to convert 64-bit numbers. A message
+          // with containers needs no such copy: it has no 64-bit numbers, and it inherits the default values from its
+          // prototype.
           const message: unknown = hasContainer
             ? type.decode(new EnvironmentReader(toBuffer(bytes)))
             : type.toObject(type.decode(bytes), { defaults: true, arrays: true, longs: Number });
@@ -182,7 +183,11 @@ export function podFromMessage(message: Messages['PodSandbox']): NriPodSandbox {
  */
 const IMAGE_ANNOTATIONS = ['io.kubernetes.cri-o.ImageName', 'io.kubernetes.cri.image-name'];
 
-/** Converts a container message. The message must come from one of {@link nriCodecs}, which decode `env` specially. */
+/**
+ * Converts a container from the runtime's protobuf message into an {@link NriContainer}. The message must have been
+ * decoded by {@link nriCodecs}, because those decoders put the environment variables into the form that
+ * {@link readEnvironment} expects.
+ */
 export function containerFromMessage(message: Messages['Container']): NriContainer {
   const { id, podSandboxId, name, args, pid } = message;
   const annotations = mapFromEntries(message.annotations);

@@ -62,7 +62,8 @@ export function createMuxDecoder(
 }
 
 /**
- * Splits one ttrpc message into frames with headers. `laterFrameBytes` limits the size of each frame after the first.
+ * Splits one ttrpc message into the frames of NRI's multiplexer, and puts a header before each frame. The first frame
+ * has a fixed size limit, and `laterFrameBytes` limits the size of the other frames.
  */
 export function encodeMuxFrames(
   connectionId: number,

@@ -23,13 +23,16 @@ const RECONNECT_MAX_MS = 5_000;
 const RECONNECT_UNREACHABLE_MAX_MS = 500;
 
 /**
- * The reconnection backoff is reset when a connection has lasted this long after its Synchronize call. A connection
- * that never got that far does not reset it, however long it lasted. The runtime starts no container while it
- * synchronizes a plugin, so quick retries would stall pods.
+ * The delay between attempts to reconnect to the runtime is reset to its minimum when a connection has lasted this long
+ * after a successful Synchronize call. A connection on which Synchronize never succeeded does not reset the delay. The
+ * runtime starts no container during Synchronize, so frequent attempts would hold up pods.
  */
 const BACKOFF_RESET_MS = 10_000;
 
-/** How long a replaced connection stays open. It serves events until the runtime has activated the new connection. */
+/**
+ * When the agent replaces its connection to the runtime, the old connection stays open for this long. The runtime still
+ * sends events on the old connection until it has activated the new one.
+ */
 const OVERLAP_MS = 1_000;
 
 /** How long `stop` waits for pending replies. */
@@ -45,11 +48,12 @@ export interface NriPlugin {
    */
   start(): Promise<void>;
   /**
-   * Gets the runtime's list of containers again, by opening a second connection that then replaces the first. Does
-   * nothing while the plugin is disconnected. If the second connection fails, it rejects and the first stays in use.
+   * Gets the runtime's list of containers again. To do so, it opens a second connection, which then replaces the first.
+   * It does nothing while the plugin is disconnected. If the second connection fails, the promise rejects, and the
+   * first connection stays in use.
    */
   resynchronize(): Promise<void>;
-  /** Sends the pending replies and disconnects. If `start` has not resolved yet, it rejects. */
+  /** Sends the pending replies and disconnects. If a call of `start` is still waiting, that call rejects. */
   stop(): Promise<void>;
   /** Whether the plugin is connected, and has processed the list of containers from Synchronize. */
   readonly connected: boolean;

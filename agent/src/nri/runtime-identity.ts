@@ -7,7 +7,8 @@ import { connectNriSocket } from './socket.ts';
 import { TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
 
 /**
- * How long to wait for the runtime, which registers one plugin at a time and may first wait for a container to stop.
+ * How long to wait for the runtime to send its name and version. That can take a while, because the runtime registers
+ * one plugin at a time, and may first wait for a container to stop.
  */
 const TIMEOUT_MS = 3_000;
 const HANG_UP_MS = 500;

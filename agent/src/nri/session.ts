@@ -46,8 +46,9 @@ import { TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
 const HANDSHAKE_TIMEOUT_MS = 30_000;
 
 /**
- * Background work pauses for at most this time while Synchronize arrives. Node reads only one socket buffer in each
- * iteration of the event loop, so other work in each iteration would delay a large Synchronize by seconds.
+ * While the runtime sends its list of containers (Synchronize), the agent pauses its background work, for at most this
+ * long. Node reads only one socket buffer in each iteration of the event loop. If each iteration also did other work,
+ * receiving a large list would take seconds longer.
  */
 const RECEIVE_PAUSE_MS = DEFAULT_REQUEST_TIMEOUT_MS;
 
@@ -164,17 +165,17 @@ export class NriSession {
     const elapsedMs = performance.now() - this.#firstPartAtMs;
     const budgetMs = synchronizeBudget(this.#runtime.requestTimeoutMs, call.timeoutMs, elapsedMs);
     const watched = this.#reportIfOverdue(work, state, this.#budgetOf(call));
-    // Reply in time even if the containers are not bound yet. After a late reply, the runtime would close the
-    // connection, and the next Synchronize would time out too. Replying early is safe, because later container events
-    // wait until the binding has ended.
+    // Reply before the runtime's timeout, even if the containers are not bound yet. After a late reply, the runtime
+    // would close the connection, and the same would happen on every new connection. An early reply is safe, because
+    // the agent handles later container events only after the binding has ended.
     if (await endsWithin(budgetMs, Promise.allSettled([watched]))) await watched;
     return EMPTY;
   }
 
   /**
-   * Waits until the containers from Synchronize are bound, and logs a warning if that takes longer than `budgetMs`. The
-   * agent replies to Synchronize sooner than that, often before the work has ended. That alone is usual on a full node,
-   * and is not reported.
+   * Waits until the containers that the runtime listed in Synchronize are bound, and logs a warning if that takes
+   * longer than `budgetMs`. That limit is later than the agent's reply to Synchronize, because on a full node it is
+   * normal for the binding to continue after the reply.
    */
   async #reportIfOverdue(work: Promise<void>, state: RuntimeState, budgetMs: number): Promise<void> {
     try {
@@ -195,9 +196,9 @@ export class NriSession {
       await this.#handlers.synchronize(pods, containers, this.#runtime);
       if (!this.#options.socket.destroyed) this.#options.onSynchronized();
     } catch (cause) {
-      // The agent may already have replied to Synchronize with success, and then the runtime keeps the connection open.
-      // So close it here, to synchronize again. If no reply was sent yet, `setImmediate` lets the error reply go out
-      // first.
+      // Close the connection, so that the agent reconnects and gets the list of containers again. The runtime would not
+      // close it if the agent has already replied to Synchronize with success. If the agent has not replied yet,
+      // `setImmediate` lets the error reply go out before the connection closes.
       setImmediate(() =>
         this.#connection.close(new Error('failed to synchronize with the container runtime', { cause })),
       );
@@ -234,8 +235,8 @@ export class NriSession {
       const expired = once(deadline, 'abort').then(() =>
         this.#counters.increment('deadline_exceeded', nriMethodLabel(call.method)),
       );
-      // Call the handler even if the deadline passes first, because only the handler knows whether it may refuse the
-      // container.
+      // Wait until the running containers are bound, but no longer than the deadline. Call the handler even if the
+      // deadline has passed, because only the handler knows whether this container may start without being bound.
       await Promise.race([this.#synchronized, expired]);
       await this.#handlers.startContainer(pod, container, deadline);
     };
@@ -244,8 +245,9 @@ export class NriSession {
   }
 
   /**
-   * Handles PostStartContainer, which the agent needs only during a handover. A plugin cannot unsubscribe while it is
-   * connected, so the event keeps arriving afterwards. The handler is undefined then, and the event is not decoded.
+   * Handles PostStartContainer. The agent needs this event only while it takes the node over from the previous agent.
+   * The event keeps arriving afterwards, because a plugin cannot unsubscribe while it is connected. By then
+   * `postStartContainer` is undefined, and the event is ignored.
    */
   #postStartContainer(decode: () => PodAndContainerMessage): Uint8Array {
     const { postStartContainer } = this.#handlers;
@@ -255,7 +257,10 @@ export class NriSession {
     return EMPTY;
   }
 
-  /** Logs the failure of a stop or remove event. An error reply could keep the runtime from ending the container. */
+  /**
+   * Logs an error that occurred while the agent handled StopContainer or RemoveContainer. The error is not sent to the
+   * runtime, because that could keep the runtime from ending the container.
+   */
   #logEndFailure(error: unknown, names: object = {}): void {
     this.#log.warn({ ...names, err: error }, 'failed to handle an NRI stop or remove event');
   }
@@ -358,7 +363,8 @@ export class NriSession {
       throw error;
     } finally {
       this.#pendingCalls--;
-      // `setImmediate` wakes the callers of `answered` only after the reply to this call has been written.
+      // If this was the last call in progress, resolve the promises that `answered()` has returned. The reply to this
+      // call is not written yet, so use `setImmediate` to resolve them afterwards.
       if (this.#pendingCalls === 0)
         setImmediate(() => this.#idleWaiters.splice(0).forEach((resolve) => resolve()));
       this.#counters.answered?.(method, (performance.now() - start) / 1_000);

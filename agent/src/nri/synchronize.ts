@@ -15,9 +15,9 @@ export interface RuntimeState {
 }
 
 /**
- * Returns a function that takes the parts of a Synchronize call, which a runtime splits at 4 MiB. The function returns
- * all pods and containers after the last part, and undefined before. If a part is invalid or a limit is exceeded, it
- * throws and discards the previous parts.
+ * Returns a function that collects the parts of one Synchronize call. The runtime splits that call into parts if it
+ * exceeds 4 MiB. For the last part, the function returns all pods and containers, and for earlier parts it returns
+ * undefined. If a part is invalid or a limit is exceeded, it throws and discards all parts.
  */
 export function createSynchronizeCollector(): (payload: Uint8Array) => RuntimeState | undefined {
   let state: RuntimeState = { pods: [], containers: [] };
@@ -31,8 +31,8 @@ export function createSynchronizeCollector(): (payload: Uint8Array) => RuntimeSt
 
   return (payload) => {
     try {
-      // Count the pods and containers before decoding them, because an empty one takes only two bytes in the message,
-      // but hundreds in memory.
+      // Check the number of pods and containers before decoding them. An empty one takes only two bytes in the message
+      // but hundreds of bytes in memory, so decoding first could use a huge amount of memory.
       objects += countFields(payload);
       if (objects > SYNCHRONIZE_MAX_OBJECTS) {
         throw new Error(`Synchronize names more than ${SYNCHRONIZE_MAX_OBJECTS} pods and containers`);

@@ -89,7 +89,10 @@ export const NODE_FLAGS = {
 const RUN_FLAGS = { ...STANDALONE_FLAGS, ...CLUSTER_FLAGS, ...NODE_FLAGS };
 
 export interface RunOptions {
-  /** The options for running in a cluster. If they are set, the three directories below are not. */
+  /**
+   * The options for running in a cluster. If this field is set, `policyDirectory`, `dataDirectory` and `learnDirectory`
+   * are undefined.
+   */
   readonly cluster?: ClusterOptions;
   readonly policyDirectory?: string;
   readonly dataDirectory?: string;

@@ -2,9 +2,11 @@
 // that were last changed while only init containers could write a volume.
 //
 // A "run" is one pass through the init containers. After a reboot, the pod gets a new sandbox and has another run. The
-// agent either follows a run through the runtime's events, or reads it from the pod's status. A second run in the same
-// sandbox does not count: an attacker can cause one by ending the application, and a `chown -R` in an init container
-// would then make the attacker's file pass.
+// agent either follows a run through the runtime's events, or reads it from the pod's status.
+//
+// A second run in the same sandbox is ignored, because an attacker can cause one by ending the application. If an init
+// container then ran `chown -R`, the attacker's files would count as changed by that init container, and would be
+// allowed.
 
 import {
   findSpan,
@@ -38,9 +40,9 @@ export class InitHistory {
   /** The pod's init containers and the volumes that they fill. It is undefined until the pod has been read. */
   layout: InitLayout | undefined;
   /**
-   * When the init containers ran for the first time, and when they ran last, for example after a reboot. Files from
-   * both times must be allowed: an init container with `cp -n` keeps the files of the first time, whereas other
-   * commands write them again.
+   * The start times of the init containers, for the first time that they ran and for the latest time, for example after
+   * a reboot. Files that were written in either period must be allowed. An init container that uses `cp -n` keeps its
+   * files from the first time, whereas other init containers write their files again.
    */
   #runs: readonly KnownRun[];
   #sandboxId = UNKNOWN_SANDBOX;
@@ -74,8 +76,8 @@ export class InitHistory {
   }
 
   /**
-   * The periods in which only init containers could write each volume. It is undefined unless they are known to fill
-   * one.
+   * For each volume, the periods in which only init containers could write to it. The result is undefined if the pod
+   * has not been read yet, or if its init containers fill no volume.
    */
   get times(): InitTimes | undefined {
     const { layout } = this;
@@ -102,8 +104,9 @@ export class InitHistory {
 
   addCreation(container: string, sandboxId: string): void {
     this.#enter(sandboxId);
-    // The kubelet starts each container before it creates the next one. If an earlier container has not started, the
-    // agent may have missed that start: a restored checkpoint, for example, starts without an event.
+    // The kubelet starts each container before it creates the next one. So if an earlier container still has no start
+    // time, the agent may have missed its start, and can no longer rely on having seen all starts. A restored
+    // checkpoint, for example, starts without an event.
     if (this.#containers.values().some((atMs) => atMs === Infinity)) this.#isWatched = false;
     this.addContainer(container);
   }
@@ -130,16 +133,17 @@ export class InitHistory {
     if (isFinal || layout?.volumes.length === 0) return false;
     const atMs = readTime();
     this.#containers.set(container, atMs);
-    // Recording this start would extend the period in which the volume's files are trusted. Do not do that if the agent
-    // may have missed an earlier start, because the missed container could have written to the volume in between.
+    // Files count as written by init containers only if they were changed within the recorded period, and this start
+    // would make that period longer. Ignore the start if the agent may have missed an earlier one, because the missed
+    // container could have written to the volume in the meantime.
     if (!this.#isWatched && atMs >= spanOfRun(starts).untilMs) return false;
     this.#keep({ sandboxId, starts: joinRuns(starts, [{ container, atMs }]) }, starts);
     return true;
   }
 
   /**
-   * Takes the init containers and their volumes from a pod that was read from the API server. It also takes the start
-   * times from the pod's status, unless the agent already has complete times.
+   * Records a pod's init containers and the volumes that they fill, after the pod was read from the API server. If the
+   * agent has not seen all container starts itself, it also copies the start times from the pod's status.
    */
   addPod(
     { initLayout, initRun: shown, initBeginMs }: Pick<Pod, 'initLayout' | 'initRun' | 'initBeginMs'>,
@@ -153,8 +157,9 @@ export class InitHistory {
     const sandboxId = fromMs < bootedAtMs ? ENDED_SANDBOX : this.#sandboxId;
     const known = latest !== undefined && fromMs <= spanOfRun(latest.starts).untilMs ? latest : undefined;
     if (known !== undefined) {
-      // These times overlap or precede the recorded ones. The pod's status can still show the init containers of a
-      // previous sandbox, so join the two only if they are from the same sandbox and really overlap.
+      // The start times in the pod's status are not newer than those that the agent has recorded. The status may still
+      // describe the init containers of the pod's previous sandbox. So merge the two sets of times only if they belong
+      // to the same sandbox and their periods overlap.
       const isOfSandbox = known.sandboxId === sandboxId || known.sandboxId === UNKNOWN_SANDBOX;
       if (!isOfSandbox || untilMs < spanOfRun(known.starts).fromMs) return;
     }
@@ -193,8 +198,9 @@ export class InitHistory {
   }
 
   /**
-   * Returns the exact container start times that the agent saw before `untilMs`. Files are trusted until an application
-   * container starts. The time from the pod's status is rounded up, so an exact time can end that period earlier.
+   * Returns the container starts before `untilMs` whose exact time the agent knows from the runtime's events. They are
+   * better than the times in the pod's status, which are rounded up to whole seconds. With a rounded time, a file that
+   * the application wrote just after its start could count as written by an init container.
    */
   #startsBefore(untilMs: number): ContainerStart[] {
     const starts = Array.from(this.#containers, ([container, atMs]) => ({ container, atMs }));
@@ -202,9 +208,9 @@ export class InitHistory {
   }
 
   /**
-   * Stores `run`, the start times of the latest pass through the init containers. `replaced` is the earlier record of
-   * that same pass, if there is one. The pod's first pass is kept too, unless it has only one start and so covers no
-   * period of time.
+   * Stores `run`, the start times from the latest time that the pod's init containers ran. `replaced` is an older
+   * record of that same run, if there is one, and is discarded. The record of the pod's first run is kept as well. A
+   * record with only one start covers no period of time, and does not count as the first run.
    */
   #keep(run: KnownRun, replaced: InitRun | undefined): void {
     const first = this.#runs.find(({ starts }) => starts !== replaced && starts.length > 1);

@@ -29,8 +29,8 @@ const AFTER_READ: Readonly<Record<Phase, Phase>> = {
 };
 
 /**
- * The progress of finding the pod's workload, which decides to which proposal the pod's programs are added. A lookup
- * first waits for the rate limit, and then stays in the queue until it succeeds.
+ * How far the agent has got with finding the workload to whose proposal a pod's programs belong. The search first waits
+ * for the rate limit (`waiting`). It then stays in the work queue (`queued`) until it succeeds (`done`).
  */
 type Lookup =
   | { readonly phase: 'waiting'; readonly priority: Priority }
@@ -42,8 +42,8 @@ interface KnownContainer {
   /** The image as the runtime names it. It may be empty. */
   readonly reported: string;
   /**
-   * The image by which exceptions select the container. It is undefined until the runtime's name has been compared with
-   * the pod's spec. After that it never changes, even if the spec does.
+   * The image name that is compared with the `image` of a policy's exceptions. It is undefined until the agent has
+   * checked `reported` against the pod's spec. Once it is set, it never changes, even if the pod's spec is edited.
    */
   image: string | undefined;
 }
@@ -73,8 +73,8 @@ export class KnownPod {
   lookup: Lookup | undefined;
 
   /**
-   * The current phase. Each change replaces the object, so that asynchronous work can see whether the phase was set
-   * again while it waited.
+   * How far the agent has got with reading the pod. Each assignment creates a new object, even for the same phase. Code
+   * that has awaited something can therefore compare the objects, to see whether the phase was set in the meantime.
    */
   #state: { readonly phase: Phase } = { phase: 'new' };
   #answer: PodAnswer | undefined;
@@ -99,8 +99,8 @@ export class KnownPod {
   }
 
   /**
-   * Whether the workload or an image is still only a guess from what the runtime shows, because the pod has not been
-   * read.
+   * Whether the pod's workload, or the image of one of its containers, is still a guess. The agent guesses them from
+   * what the runtime reports until it has read the pod from the API server.
    */
   get isProvisional(): boolean {
     if (this.workload === undefined) return this.needsRead;
@@ -133,8 +133,8 @@ export class KnownPod {
   }
 
   /**
-   * Reads the pod through `ask`, and records its workload and images.
-   * @param ask resolves with undefined if the pod does not exist. If it rejects, so does this method.
+   * Fetches the pod's workload and images by calling `ask`, and records them. Rejects if `ask` rejects.
+   * @param ask reads the pod from the API server, and resolves with undefined if the pod does not exist
    */
   async read(ask: () => Promise<PodAnswer | undefined>): Promise<void> {
     const state = this.#state;
@@ -158,8 +158,9 @@ export class KnownPod {
   }
 
   /**
-   * Binds the pod's containers again with what is known now. Call it after each read.
-   * @param bind does the binding, and must not reject
+   * Binds the pod's containers again, so that they get the exceptions for their workload and image. Call it each time
+   * that the pod has been read from the API server.
+   * @param bind binds the given containers, and must not reject
    */
   async rebind(bind: (containerIds: readonly string[]) => Promise<void>): Promise<void> {
     const state = this.#state;
@@ -169,16 +170,20 @@ export class KnownPod {
   }
 
   /**
-   * Returns the image by which exceptions select a container, if that is known without asking the API server.
-   * `reported` is the runtime's name of the image. It is returned if the pod's cached spec names the same repository.
+   * Returns the image name that is compared with a policy's exceptions, or undefined if the agent must first read the
+   * pod from the API server.
+   * @param name the container's name
+   * @param reported the image name that the runtime reported. It is the result if the cached spec of the pod names the
+   * same repository.
    */
   #findImage(name: string, reported: string): string | undefined {
     if (reported === '') return undefined;
     const written = this.#answer?.images.get(name);
     if (written === reported) return reported;
     if (written !== undefined && repositoryOf(written) === repositoryOf(reported)) return reported;
-    // If the container has restarted from the same image, reuse the name that was found for its predecessor. That works
-    // even while the API server is unavailable.
+    // A restarted container has the same `name` and the same `reported` image as an earlier container of this pod.
+    // Reuse the `image` of that earlier container, so that a restart needs no request to the API server, which may be
+    // unavailable.
     const earlier = [...this.containers.values()].findLast(
       (each) => each.name === name && each.reported === reported && each.image !== undefined,
     );

@@ -61,7 +61,10 @@ export function podOwnerKind(claim: Controller): OwnerKind | undefined {
   return POD_OWNERS.find((known) => isOfKind(claim, known));
 }
 
-/** Returns the custom kind of an owner reference, or undefined if the user has not listed that kind as a workload. */
+/**
+ * Returns how to read and verify an owner that is a custom resource. Returns undefined if the owner's kind is not in
+ * `listed`, the custom kinds that the user has declared to be workloads.
+ */
 export function customOwnerKind(claim: Controller, listed: readonly WorkloadType[]): OwnerKind | undefined {
   const type = findWorkloadType(listed, claim);
   return (
@@ -109,7 +112,8 @@ function isSelected(owner: Owner, podLabels: ReadonlyMap<string, string>): boole
 }
 
 /**
- * Whether a pod has all labels of a CronJob's pod template. This replaces the selector, which a CronJob does not have.
+ * Whether a pod has all labels of a CronJob's pod template. A CronJob has no label selector, so this is how the agent
+ * checks that a pod belongs to it.
  */
 function hasTemplateLabels({ jobLabels }: Owner, podLabels: ReadonlyMap<string, string>): boolean {
   if (!isJsonObject(jobLabels)) return true;

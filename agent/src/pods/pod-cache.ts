@@ -19,7 +19,8 @@ import { lookUpWorkload, type PodIdentity } from './workload-lookup.ts';
 const MAX_PODS = 4_096;
 const QUEUE = { concurrency: 8, slowMs: 500, backOff: { baseMs: 500, maxMs: 30_000, jitter: 1 } };
 /**
- * The rate limit for finding the workloads of learned pods. An agent that starts needs this for all its pods at once.
+ * The rate limit for the requests with which learning finds the workloads of pods. Without a limit, an agent that has
+ * just started would send these requests for all its pods at once.
  */
 const LOOKUP_RATE = { perSecond: 5, burst: 50 };
 /** The timeout of a request that is made for learning. It is long, because no container waits for the answer. */
@@ -27,12 +28,17 @@ const LOOKUP_TIMEOUT_MS = 10_000;
 /** For learning, a cached pod that is older than this is requested again, because a pod can lose or gain its owner. */
 const FRESH_MS = 60_000;
 
-/** The prefixes that give the kind of work in a key of the queue. The rest of the key is the {@link podKey}. */
+/**
+ * The prefixes of the keys in the work queue. `READ` fetches a pod for enforcement, and `LOOK_UP` finds the pod's
+ * workload for learning. The prefix is followed by the {@link podKey}.
+ */
 const READ = 'read ';
 const LOOK_UP = 'look up ';
 
 /**
- * The events of the cache. Failed work is retried until the pod is deleted from the cache. Listeners must not throw.
+ * The events that the cache emits. `read` follows a request for a pod, and `lookedUp` follows the search for a pod's
+ * workload during learning. After `readFailed` or `lookupFailed`, the cache retries for as long as it holds the pod.
+ * Listeners must not throw.
  */
 interface PodEvents {
   read: [pod: KnownPod];
@@ -95,7 +101,10 @@ export class PodCache extends EventEmitter<PodEvents> {
     this.#pods.delete(pod.key);
   }
 
-  /** Queues a request for the pod, if the cached facts are incomplete or outdated. It does not wait for the answer. */
+  /**
+   * Queues a request to the API server for the pod, unless the agent already knows the pod's workload and images. It
+   * does not wait for the answer.
+   */
   read(pod: KnownPod): void {
     if (pod.needsRead) this.#queue.add(READ + pod.key);
   }
@@ -137,8 +146,9 @@ export class PodCache extends EventEmitter<PodEvents> {
   }
 
   /**
-   * Waits for the rate limit, and then queues the lookup of the pod's workload. Waiting inside the queue would hold up
-   * the requests that enforcement needs.
+   * Queues the search for a pod's workload, as soon as the rate limit allows it. The wait for the rate limit happens
+   * outside the queue, because the same queue also sends the requests that enforcement needs, and those must not be
+   * delayed.
    */
   #queueLookup(pod: KnownPod, priority: Priority): void {
     pod.lookup = { phase: 'waiting', priority };

@@ -64,7 +64,10 @@ export interface Pod extends OwnedPod {
   readonly initLayout: InitLayout;
   /** The times at which the init containers last started, according to the pod's status. */
   readonly initRun: InitRun;
-  /** The earliest time at which those init containers may have written a file, if the pod's status shows it. */
+  /**
+   * The earliest time at which the init containers in `initRun` may have written a file. It is undefined if the pod's
+   * status does not show that time.
+   */
   readonly initBeginMs?: number | undefined;
 }
 
@@ -107,8 +110,8 @@ export class PodReader {
   }
 
   /**
-   * Returns the pod's workload, such as its Deployment, as exceptions name it. If necessary, it reads the pod's
-   * ReplicaSet or Job to find that workload.
+   * Returns the pod's workload, such as its Deployment, in the form that is compared with the `workload` of a policy's
+   * exceptions. If necessary, it reads the pod's ReplicaSet or Job to find that workload.
    */
   async readWorkload(pod: Pod, limits: RequestLimits): Promise<PodWorkload> {
     const wanted = findOwnerToRead(pod);
@@ -117,7 +120,8 @@ export class PodReader {
   }
 
   /**
-   * Reads an owner by its name, and returns undefined if there is none. The result can have another UID than `wanted`.
+   * Reads the object that owns a pod, such as a ReplicaSet. Returns undefined if it does not exist. The object is
+   * fetched by its name, so its UID can differ from `wanted.uid`.
    */
   async readOwner(namespace: string, wanted: OwnerToRead, limits: RequestLimits): Promise<Owner | undefined> {
     const { resource, name, uid } = wanted;
@@ -144,7 +148,8 @@ export class PodReader {
     name: string,
     limits: RequestLimits,
   ): Promise<KubeObject | undefined> {
-    // No object can have an invalid name, and such a name could turn the request into one for another API path.
+    // Treat an invalid name as "not found" without sending a request. No object can have such a name, and a name such
+    // as `../x` would make the request go to another API path.
     if (!isDnsLabel(namespace) || !isDnsSubdomain(name)) return undefined;
     const path = objectPath({ resource, namespace, name });
     return await readObject(this.#client, { path, timeoutMs: TIMEOUT_MS, ...limits });

@@ -64,8 +64,9 @@ interface Verified {
 export async function lookUpWorkload(lookup: Lookup): Promise<PodIdentity> {
   if (lookup.recentPod !== undefined) {
     const identity = await identify(lookup, lookup.recentPod);
-    // The cached pod may have changed its owner since it was read. So read the pod again before calling its owner
-    // forged.
+    // `forged` means that the owner which the pod names does not exist, or does not select the pod. But `recentPod`
+    // comes from a cache, and the pod may have got another owner since then. So read the pod again before returning
+    // that result.
     if (identity.kind === 'workload' || identity.reason !== 'forged') return identity;
   }
   const pod = await lookup.readPod();
@@ -117,15 +118,17 @@ async function verify(
       return { kind: 'verified', owner, workload: toOwnedWorkload(kind, pod.namespace, name, uid) };
     return createRejection('forged', `${claimText}, which does not select its labels`);
   }
-  // A missing owner is normal while a workload is deleted, because Kubernetes deletes the pods after their owner.
+  // The pod's owner does not exist. That is normal while a workload is being deleted, because Kubernetes deletes the
+  // owner before its pods. So report a forged owner only if the pod still exists and is not terminating.
   const current = pod.isTerminating ? pod : await lookup.readPod();
   if (current === undefined || current.isTerminating) return deleted(lookup.names);
   return createRejection('forged', `${claimText} with the uid ${uid}, which does not exist`);
 }
 
 /**
- * Finds the Deployment for the pods of a ReplicaSet that has no owner, by the name of the ReplicaSet. A proposal needs
- * an owner that exists, so these pods are learned only if such a Deployment exists and selects them.
+ * Finds the workload of a pod whose ReplicaSet has no owner. `name` is the Deployment's name as derived from the name
+ * of the ReplicaSet. The pod is learned only if that Deployment exists and selects the pod, because every proposal must
+ * be owned by an existing workload.
  */
 async function findAdopter(
   lookup: Lookup,

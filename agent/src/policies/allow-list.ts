@@ -45,9 +45,9 @@ export interface AllowLists {
     shellTable?: ShellTable,
   ): AllowList;
   /**
-   * Does the work of `take` in steps, so that the event loop can run in between. It also computes and caches how many
-   * map entries the patterns need. The capacity check later needs that number for all allow-lists of a policy at once,
-   * and cannot pause.
+   * Like `take`, but pauses several times so that the event loop can run. It also computes and caches how many BPF map
+   * entries the allow-list's patterns need. Otherwise the later check whether the policy fits into the maps would
+   * compute that for all allow-lists at once, and would block the event loop.
    */
   takeInSteps(rule: Pick<NodeRule, 'paths' | 'patterns' | 'shellTable'>): Steps<AllowList>;
   share(list: AllowList): AllowList;
@@ -66,8 +66,9 @@ export interface AllowLists {
    */
   unload(list: AllowList): Promise<void>;
   /**
-   * Gives back one reference. After the last reference, waits until running BPF programs have finished, and removes the
-   * allow-list from the kernel. Returns whether the allow-list was removed from the kernel. Rejects with a NativeError.
+   * Gives back one reference to an allow-list. If it was the last reference, this waits until the BPF programs that are
+   * running have finished, and then removes the allow-list from the kernel. Returns whether the allow-list was removed.
+   * Rejects with a NativeError.
    */
   release(list: AllowList): Promise<boolean>;
   /** Makes new allow-list IDs start above `highest`, so that they do not collide with entries already in the maps. */
@@ -208,9 +209,9 @@ export function createAllowLists(
 }
 
 /**
- * Returns the key under which equal allow-lists are found. The digest alone is not enough, because it does not cover
- * the names of shells that the agent adds to an allow-list, and those names can differ between agent versions. So the
- * key includes the number of entries.
+ * Returns a key that is the same for equal allow-lists. It consists of the allow-list's hash and its number of entries.
+ * The hash alone is not enough, because it leaves out the names of shells that the agent adds to an allow-list. An
+ * allow-list that another agent version wrote can therefore have the same hash but other entries.
  */
 function contentKey(digest: string, entries: ArrayLike<unknown>): string {
   return `${digest} ${entries.length}`;

@@ -16,8 +16,9 @@ import { toPatternEntries } from './pattern-entries.ts';
 /** Encoding a pattern takes about as long as encoding this many paths. */
 const PATTERN_WEIGHT = 8;
 /**
- * The map value of an ordinary path, as opposed to a path that matches only in a ConfigMap or Secret volume
- * (`ALLOWED_IF_SHORTENED`). Earlier agent versions wrote 0x01010101 for ordinary paths.
+ * The value that is stored with an ordinary path in the BPF maps of allowed paths. A path that may match only in a
+ * ConfigMap or Secret volume has the value `ALLOWED_IF_SHORTENED` instead. Earlier agent versions wrote 0x01010101 for
+ * ordinary paths.
  */
 const ORDINARY = 0;
 
@@ -65,7 +66,8 @@ export interface AllowedTables {
    */
   add(list: ListEntries): Promise<void>;
   /**
-   * Deletes the entries of an allow-list. Rejects with a NativeError; entries that are left behind are never looked up.
+   * Deletes an allow-list from the BPF maps. If that fails, it rejects with a NativeError. The entries that then remain
+   * allow nothing, because no policy refers to their allow-list ID.
    */
   remove(list: ListEntries): Promise<void>;
   /** Writes the patterns of a loaded allow-list again. Rejects like `add`, but does not remove what was written. */

@@ -27,7 +27,7 @@ interface Job<List> {
 export class BatchedWrites<List> {
   readonly #options: BatchedWritesOptions<List>;
   readonly #waiting: Job<List>[] = [];
-  /** The jobs from failed batches. They are retried one at a time, once no batch is running. */
+  /** The writes whose batch has failed. They are retried one at a time, when no batch is running any more. */
   readonly #retries: Job<List>[] = [];
   #runningBatches = 0;
   #isRetrying = false;
@@ -71,7 +71,10 @@ export class BatchedWrites<List> {
     }
   }
 
-  /** Removes the oldest jobs from the queue, up to `BATCH_WEIGHT_MAX`. Always takes at least one job. */
+  /**
+   * Takes the oldest writes out of the queue and returns them as one batch. The batch holds as many writes as fit into
+   * `BATCH_WEIGHT_MAX`, but always at least one.
+   */
   #takeBatch(): Job<List>[] {
     let weight = 0;
     let count = 0;
@@ -95,8 +98,9 @@ export class BatchedWrites<List> {
   }
 
   /**
-   * Undoes the failed batches, and writes their allow-lists one at a time. A failed undo is ignored, because the
-   * entries that it leaves are never looked up, and the agent removes them at its next start.
+   * Removes what the failed batches have written, and then writes their allow-lists one at a time. If the removal fails
+   * too, that error is ignored: no policy refers to the entries that remain, and the agent deletes them at its next
+   * start.
    */
   async #runRetries(): Promise<void> {
     const { write, undo } = this.#options;

@@ -1,18 +1,24 @@
-// Ends the exceptions of policies when their `until` time has passed. The kernel ends temporary monitor mode by itself,
-// but only the agent can remove the paths and settings that an exception added.
+// Ends the exceptions of policies when their `until` time has passed. If an exception only switches to monitor mode,
+// the kernel ends it by itself. But if an exception allows further programs, the agent must remove them from the
+// kernel.
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { CountFailure } from '../kernel/failures.ts';
 import { isOutdated } from './exception-rules.ts';
 import type { PolicyEntry } from './policy-entry.ts';
 
-/** How often the wall clock is checked. One long timer would miss a change of the clock, or a suspended machine. */
+/**
+ * How often the agent checks whether an exception has ended. It does not set one long timer for the end time, because
+ * that timer would fire at the wrong time if the wall clock were changed or the machine were suspended.
+ */
 const CLOCK_CHECK_MS = 1_000;
 const RETRY_MS = 10_000;
 
 interface ExceptionClockParts {
   /** Recomputes the rules of a policy after one of its exceptions has ended. */
   readonly update: (entry: PolicyEntry) => Promise<void>;
-  /** Corrects the end times that are stored in the kernel, if the wall clock has been changed. May throw. */
+  /**
+   * Corrects the times at which the kernel ends temporary monitor mode, if the wall clock has been changed. May throw.
+   */
   readonly followClock: () => void;
   readonly log: Logger;
   readonly countFailure: CountFailure;
@@ -21,8 +27,8 @@ interface ExceptionClockParts {
 export class ExceptionClock {
   readonly #parts: ExceptionClockParts;
   /**
-   * The policies whose exceptions apply on this node. Each value is the `performance.now()` time before which the
-   * policy is not updated again, for example after a failure.
+   * The policies that have exceptions for containers of this node. Each value is the earliest `performance.now()` time
+   * at which the agent may again try to remove the policy's ended exceptions. It delays the retry after a failure.
    */
   readonly #watched = new Map<PolicyEntry, number>();
   #timer: NodeJS.Timeout | undefined;

@@ -1,6 +1,8 @@
 // Computes what the kernel must enforce on a container to which exceptions apply. When an exception starts or ends, the
-// agent rewrites the container's entry in the `policies` map, so the container is not bound again. Temporary monitor
-// mode ends without any write: the entry says protect mode, and the kernel only monitors until a stored end time.
+// agent only rewrites one entry of the `policies` map, and does not have to bind the container again.
+//
+// An exception that sets monitor mode for a limited time needs no write when it ends. The agent stores protect mode
+// together with the exception's end time, and the kernel denies nothing until that time.
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { monitorWindowOf } from '@runtime-enforcer/api/policy/binding';
 import {
@@ -43,9 +45,10 @@ export function* takeExceptionRule(
  * Returns the time at which a container's temporary monitor mode ends. Returns undefined if the container is in protect
  * mode already, or will stay in monitor mode.
  *
- * Of the exceptions that set a mode, the last one in the list wins until it ends. So one backward pass over the list
- * finds the answer. Resolving the rules anew for each of up to 1,000 end times would block the event loop.
- * @param lasting the same rules after all temporary exceptions have ended
+ * If several exceptions set a mode, the last one in the list applies until it ends, and then the one before it. So the
+ * function goes through the list once, from the end. Computing the container's rules for each end time would block the
+ * event loop, because there can be 1,000 exceptions.
+ * @param lasting the container's rules after all temporary exceptions have ended
  */
 export function findMonitorEnd(rules: EffectiveRules, lasting: EffectiveRules): number | undefined {
   if (rules.mode === 'protect') return undefined;

@@ -27,13 +27,17 @@ import type { PolicyValue } from './policy-values.ts';
 
 export interface Inheritance {
   claim(policyId: number): InheritedPolicy | undefined;
-  /** Returns the allow-lists of the unclaimed policy IDs. Containers that the agent has not seen yet may use them. */
+  /**
+   * Returns the inherited allow-lists for which the agent has not found a container yet. They must stay in the kernel,
+   * because containers that the agent has not seen yet may be using them.
+   */
   unclaimedLists(): ReadonlySet<AllowList>;
   /** Records that an inherited policy ID now belongs to `rule`. */
   claimed(policyId: number, rule: PolicyRule): void;
   /**
-   * Forgets all of the previous agent's policy IDs, except those in `kept`. A forgotten ID that no container has
-   * claimed is also removed from the kernel. Returns whether any ID was removed. Rejects with a NativeError.
+   * Forgets the policy IDs that the previous agent left in the kernel, except those in `kept`. If no container was
+   * found that uses a forgotten ID, the ID and its allow-list are also removed from the kernel. Returns whether
+   * anything was removed from the kernel. Rejects with a NativeError.
    */
   drop(kept: ReadonlySet<number>): Promise<boolean>;
 }
@@ -80,8 +84,9 @@ export async function createInheritance(parts: Parts): Promise<Inheritance> {
   content.strays.addLists(duplicates);
   const removed = await content.strays.remove(grace);
   if (removed > 0) log.info({ entries: removed }, 'removed unreferenced allow-list entries');
-  // Each pattern needs helper entries from which the BPF program learns where its wildcards are. After a rollback, an
-  // agent version without patterns has removed those entries, so write them again.
+  // The BPF program finds the wildcards of a pattern through additional map entries. If the node was rolled back to an
+  // agent version that does not support patterns, that agent has removed those entries. Write them again, or the
+  // patterns would not match.
   try {
     for (const list of withPatterns) await parts.writer.restorePatterns(list);
   } catch (err) {
@@ -178,15 +183,17 @@ async function readLists({ maps, countFailure }: Parts, wanted: ReadonlySet<numb
       const id = view.getUint32(i * keyBytes, true);
       highestId = Math.max(highestId, id);
       const key = keys.subarray(i * keyBytes, (i + 1) * keyBytes);
-      // Remove the entries of unused allow-lists, and shell commands in the format of release 0.4.0. The agent has
-      // already converted those shell commands, and has replaced the BPF program that read them.
+      // Remove two kinds of entries: those of allow-lists that no policy uses, and shell commands in the format of
+      // release 0.4.0 (`isPairKey`). Those shell commands are no longer needed, because the agent has already converted
+      // them and has replaced the BPF program that read them.
       if (!wanted.has(id) || isPairKey(key)) {
         strays.addKey(content, key);
         continue;
       }
       const text = entryText(key);
-      // Skip the entries that the agent derives from the allow-list: the positions of its wildcards, and its paths
-      // without the kubelet's dated volume directory. They are not paths of the policy.
+      // Skip the entries that the policy did not list, and that the agent only derived from it. One kind says where the
+      // wildcards of a pattern are. The other kind is a copy of a listed path without the kubelet's directory such as
+      // `..2026_03_01_08_00_00.1`.
       if (isShapeEntry(text) || isShortenedEntry(content, i)) continue;
       const path = commandIn(text) ?? decode(text, (bytes) => pathIn(bytes, internedPaths));
       if (append(paths, id, path)) continue;
@@ -238,7 +245,10 @@ function append<T>(lists: Map<number, T[]>, id: number, entry: T | undefined): b
   return true;
 }
 
-/** Decodes a path, or returns undefined if the path is invalid. Equal paths share one string through `known`. */
+/**
+ * Decodes a path, or returns undefined if the path is invalid.
+ * @param known a cache of the paths that were decoded so far, so that equal paths share one string
+ */
 function pathIn(bytes: Buffer, known: Map<string, ExecutablePath>): ExecutablePath | undefined {
   const raw = bytes.toString('latin1');
   const already = known.get(raw);

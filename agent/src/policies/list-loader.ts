@@ -10,9 +10,9 @@ import { CapacityError, listsInForce, type PolicyEntries, type PolicyEntry } fro
 
 export interface ListLoader {
   /**
-   * Loads all allow-lists that the latest version of a policy needs. It then calls `enforce` synchronously after the
-   * final capacity check, so that nothing can change in between. On failure, unloads the new allow-lists and returns
-   * the error.
+   * Loads all allow-lists that the latest version of a policy needs, and then calls `enforce`. That call directly
+   * follows the last check that the allow-lists fit, so nothing can change in between. If loading fails, this method
+   * unloads the new allow-lists and returns the error.
    * @param need `starting` if a container is waiting for the policy in order to start
    */
   load<T>(entry: PolicyEntry, enforce: () => T, need?: 'starting'): Promise<T | Error>;
@@ -34,7 +34,10 @@ export function createListLoader(
   tables: AllowedTables,
   inheritance: Pick<Inheritance, 'unclaimedLists'>,
 ): ListLoader {
-  /** The last queued eviction. Evictions run one at a time, because concurrent ones would remove too much. */
+  /**
+   * Resolves when the queued evictions have finished. An eviction makes room in a full BPF map by unloading allow-lists
+   * that no container uses. Evictions run one at a time, because concurrent ones would unload more than necessary.
+   */
   let evicting: Promise<unknown> = Promise.resolve();
 
   const sizeOf = (some: Iterable<AllowList>, keyBytes: number): number => {
@@ -55,8 +58,8 @@ export function createListLoader(
       const taken = sizeOf(after, keyBytes);
       const held = sizeOf(ownLists, keyBytes);
       if (isWithinShare({ capacity, free: capacity - taken, held, isForClusterPolicy: false })) continue;
-      // The namespace is above its fair share of the map. Accept the change anyway if it needs no additional entries,
-      // as a change of the mode does not.
+      // The namespace uses more than its fair share of this BPF map. Accept the policy anyway if it needs no more
+      // entries than are in use already. For example, an edit that changes only the mode needs no new entries.
       if (taken <= sizeOf(used.flatMap(listsInForce), keyBytes)) continue;
       return new CapacityError(
         `its namespace would take ${held} of the ${capacity} entries for ${describeContent(keyBytes)}, ` +
@@ -67,9 +70,10 @@ export function createListLoader(
   };
 
   /**
-   * Makes room for `list` by evicting allow-lists that no container uses, and returns whether it evicted any. The
-   * namespace with the most entries loses its allow-lists first, and cluster policies lose theirs last. If no container
-   * needs `list` yet, it evicts only from namespaces that hold more entries than the namespace of `list` would.
+   * Makes room for `list` in a full BPF map, by unloading allow-lists that no container uses. Returns whether it
+   * unloaded any. It starts with the namespace that has the most entries in the map, and takes cluster policies last.
+   * @param isNeeded whether a container needs `list`. If not, a namespace loses allow-lists only if it has more entries
+   * than the namespace of `list` would have after loading it.
    */
   const makeRoom = async (entry: PolicyEntry, list: AllowList, keyBytes: number, isNeeded: boolean) => {
     const all = Array.from(entries.all());
@@ -79,7 +83,8 @@ export function createListLoader(
       held.set(namespace, sizeOf(own.flatMap(listsInForce), keyBytes));
     const rankOf = ({ namespace, isManaged }: PolicyEntry, more = 0): number =>
       isManaged ? 0 : (held.get(namespace) ?? 0) + more;
-    // Allow-lists with a higher rank are evicted first, and rank -1 is never evicted. An allow-list that several
+    // `ranks` orders the allow-lists for eviction, with the highest rank first. The rank is the number of map entries
+    // that the allow-list's namespace has, or -1 if the allow-list must not be evicted. An allow-list that several
     // policies share gets the lowest of their ranks.
     const ranks = new Map<AllowList, number>();
     for (const each of all) {
@@ -134,16 +139,18 @@ export function createListLoader(
         const isNeeded = need === 'starting' || entries.inUse.has(entry);
         let error = isNeeded ? checkShare(entry, wanted) : undefined;
         if (error === undefined) {
-          // While this policy is loading, a failure or eviction of another policy can unload an allow-list that both
-          // share. So the loop repeats until all allow-lists are loaded at the same time.
+          // Enforce the policy only when all its allow-lists are in the kernel, which a nonzero ID shows. One pass of
+          // the loop may not be enough. Policies share equal allow-lists, so during the `await` below, another policy
+          // can unload one of them when it fails to load or is evicted.
           if (wanted.every(({ id }) => id !== 0)) return enforce();
           const results = await Promise.allSettled(wanted.map((list) => loadOne(entry, list, isNeeded)));
           const failed = results.find((result) => result.status === 'rejected');
           if (failed === undefined) continue;
           error = toError(failed.reason);
         }
-        // Unload what this attempt has loaded. If that fails, the remaining entries are never looked up, and the agent
-        // removes them at its next start.
+        // The policy could not be loaded, so remove its new allow-lists from the kernel again. An error during that
+        // removal is ignored: no policy refers to the entries that remain, and the agent deletes them at its next
+        // start.
         const unclaimed = inheritance.unclaimedLists();
         for (const list of wanted)
           if (!entries.isInForce(list) && !unclaimed.has(list))

@@ -74,8 +74,9 @@ const MAX_PATHS = 100_000;
 export type PathSharing = (policy: WorkloadPolicy) => Steps<WorkloadPolicy>;
 
 /**
- * Returns a function that makes parsed policies share the strings of equal paths, to save memory. Each string is copied
- * once, because a substring in V8 would keep the whole source document in memory.
+ * Returns a function that replaces equal paths in parsed policies with one shared string, to save memory. The shared
+ * string is a copy of the parsed one. The parsed string can be a substring of the policy's source text, and V8 would
+ * then keep that whole text in memory.
  */
 export function createPathSharing(): PathSharing {
   let known = new Map<string, ExecutablePath>();

@@ -15,9 +15,11 @@ import {
   ShapeFlag,
 } from '../kernel/gen/abi.ts';
 
-// Encodes path patterns as entries of the BPF maps, in the format that bpf/pattern.h describes. The "shape" of a
-// pattern is the position of its wildcards after its fixed directory, which the BPF program needs for the lookup. In
-// the strings of this file, each character stands for one byte.
+// Encodes path patterns as entries of the BPF maps, in the format that bpf/pattern.h describes. A pattern begins with a
+// directory that has no wildcards. For example, `/opt/engine-*/run` begins with the directory /opt. The "shape" of the
+// pattern says where the wildcards are in the rest. The BPF program needs the shape in order to look a path up.
+//
+// In the strings of this file, each character stands for one byte.
 
 const STORED_STAR = '\0/';
 const DIRECTORY_HASH_MULTIPLIER = 0x9e3779b97f4a7c15n;
@@ -39,8 +41,9 @@ export interface Hint {
 }
 
 /**
- * Returns the map entries for patterns: one entry for each pattern, and one helper entry for each distinct position of
- * wildcards after a directory.
+ * Returns the BPF map entries that store these patterns. Each pattern gets one entry. Further entries tell the BPF
+ * program where the wildcards are: for each directory that precedes a wildcard, there is one such entry for each
+ * distinct arrangement of the wildcards.
  */
 export function toPatternEntries(patterns: readonly PathPattern[]): TableEntry[] {
   const entries = toByteStrings(patterns).map((bytes) => ({
@@ -89,8 +92,9 @@ function toByteStrings(patterns: readonly PathPattern[]): readonly string[] {
 }
 
 /**
- * Groups the encoded wildcard positions of patterns by the directory that precedes the first wildcard. A directory is
- * encoded as in `struct shape_key`: one byte for its length, followed by its last bytes.
+ * Groups patterns by the directory that precedes their first wildcard. Each value lists the distinct positions of the
+ * wildcards in those patterns, encoded as numbers. Each key is the directory in the format of `struct shape_key`: one
+ * byte for its length, followed by its last bytes.
  */
 function shapesByDirectory(patterns: readonly PathPattern[]): ReadonlyMap<string, readonly number[]> {
   const byDirectory = new Map<string, number[]>();

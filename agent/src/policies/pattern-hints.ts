@@ -1,5 +1,6 @@
-// Maintains the BPF map `pattern_hints`, from which the BPF program learns after which directories a pattern may have a
-// wildcard. All allow-lists share the map, so this module tracks which values they need at each index.
+// Maintains the BPF map `pattern_hints`. The map tells the BPF program after which directories an allow-list has
+// patterns with wildcards. All allow-lists share the map, and several can need the same index, so this file tracks
+// which values are needed at each index.
 
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { usedIndexes } from '../kernel/bytes.ts';
@@ -10,8 +11,9 @@ export interface PatternHints {
   add(listId: number, patterns: readonly PathPattern[]): void;
   remove(listId: number, patterns: readonly PathPattern[]): void;
   /**
-   * Replaces the hints of the previous agent with the hints added so far. Nothing is written to the map before this
-   * call, so add the patterns of all inherited allow-lists first.
+   * Starts writing to the `pattern_hints` map, and replaces what the previous agent left there. Until this call, `add`
+   * and `remove` only collect values in memory. Call `add` for all inherited allow-lists first, or their patterns would
+   * stop matching.
    */
   takeOver(): void;
 }

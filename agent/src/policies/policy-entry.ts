@@ -1,6 +1,7 @@
-// Holds the state of all policies on this node. For each rule (see policy-rule.ts), it tracks the "wanted" version,
-// which the latest policy asks for, and the "current" version, which the kernel enforces. It also assigns the policy
-// IDs, and writes the rules into the `policies` map. The allow-lists are loaded by list-loader.ts.
+// Holds the state of all policies on this node. A policy consists of "rules", each of which is the allow-list and mode
+// for some of its containers (see policy-rule.ts). A rule has a "wanted" version, which the latest policy asks for, and
+// a "current" version, which the kernel enforces. This file also gives the rules their numeric policy IDs, and writes
+// them into the `policies` map. The allow-lists are loaded by list-loader.ts.
 import { isDeepStrictEqual } from 'node:util';
 import { toError } from '@runtime-enforcer/api/base/errors';
 import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
@@ -38,8 +39,8 @@ type PolicyPhase =
   /** The previous agent left the policy in the kernel, and this agent has not received the policy yet. */
   | { readonly kind: 'inherited'; readonly rejection?: undefined }
   /**
-   * The policy was deleted, and is kept for its running containers. If `rejection` is set, a policy of this name
-   * exists, but was rejected.
+   * The policy was deleted, but stays in the kernel for its running containers. If `rejection` is set, a policy of this
+   * name exists, but it is invalid, and `rejection` says why.
    */
   | { readonly kind: 'removed'; readonly rejection?: Error };
 
@@ -88,8 +89,9 @@ export class CapacityError extends Error {
 }
 
 /**
- * The state of all policies on this node. Callers must change a policy inside {@link serialized}. The only change that
- * can happen outside it is that a container stops using the policy.
+ * The state of all policies on this node. Code that changes a policy must run inside {@link serialized}, so that two
+ * changes of one policy never overlap. The only change that may happen outside it is that a container stops using the
+ * policy.
  */
 export class PolicyEntries {
   readonly states = new PolicyStateMap();
@@ -148,8 +150,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Replaces the rules that a policy should have, without writing them to the kernel. The policy takes over the
-   * caller's reference to each allow-list.
+   * Records the allow-lists and modes that the latest version of a policy asks for, without writing them to the kernel.
+   * The caller must not release the allow-lists in `wanted`, because the policy now owns those references.
    */
   setWanted(entry: PolicyEntry, mode: PolicyMode, wanted: readonly WantedRule[]): void {
     entry.phase = { kind: 'applied' };
@@ -157,15 +159,17 @@ export class PolicyEntries {
     for (const rule of entry.rules.values()) rule.isWanted = false;
     for (const rule of wanted) this.setWantedRule(entry, rule);
     for (const rule of Array.from(entry.rules.values())) {
-      // The new version of the policy no longer has this rule. Delete the rule only if the kernel does not enforce it,
-      // because containers that start before the new version is loaded still need it.
+      // The new version of the policy no longer has this rule, for example because a container was removed from
+      // `rulesByContainer`. If the kernel still enforces the rule (`current` is set), keep it for now. Containers that
+      // start before the new version is loaded still need it.
       if (!rule.isWanted && rule.current === undefined) this.#delete(entry, rule);
     }
   }
 
   /**
-   * Sets the version that one rule should have, and creates the rule if necessary. The rule takes over the caller's
-   * reference to the allow-list.
+   * Records `version` as the allow-list and mode that the containers in `scope` should get, without writing it to the
+   * kernel. Returns the {@link PolicyRule} of those containers, and creates it if necessary. The caller must not
+   * release `version.list`, because the rule now owns that reference.
    */
   setWantedRule(entry: PolicyEntry, { scope, version }: WantedRule): PolicyRule {
     const known = entry.rules.get(scope);
@@ -181,9 +185,10 @@ export class PolicyEntries {
   }
 
   /**
-   * Adds a rule to a policy, and records `current` as the version that is enforced. The rule is written to the kernel
-   * only when a container needs it (see `idOf`). The allow-list of `current` must be loaded. The caller keeps its own
-   * references to the allow-lists.
+   * Adds a {@link PolicyRule} for the containers in `scope` to a policy. The rule is written to the `policies` map only
+   * when a container needs it (see {@link idOf}). The caller must still release its own references to the allow-lists.
+   * @param current the allow-list and mode to enforce now; that allow-list must already be loaded
+   * @param wanted the allow-list and mode that the latest version of the policy asks for
    */
   add(entry: PolicyEntry, scope: RuleScope, current: RuleVersion, wanted = current): PolicyRule {
     this.#parts.lists.share(wanted.list);
@@ -194,8 +199,9 @@ export class PolicyEntries {
   }
 
   /**
-   * Switches all rules of a policy to their wanted versions, whose allow-lists must already be loaded. If a write
-   * fails, restores the previous versions and returns a failed state. Never throws.
+   * Switches all containers of a policy to the allow-lists and mode of its latest version. Those allow-lists must
+   * already be loaded. If a write to the kernel fails, it switches the containers back, and returns the state `failed`.
+   * Never throws.
    */
   enforce(entry: PolicyEntry): PolicyState {
     const wanted = Array.from(entry.rules.values()).filter((rule) => rule.isWanted);
@@ -210,7 +216,8 @@ export class PolicyEntries {
       this.#parts.lists.share(rule.wanted.list);
       this.#setCurrent(rule, rule.wanted);
     }
-    // Update the unchanged rules too, because the new version of the policy may give their exceptions other end times.
+    // Set `current` even for the rules that needed no write to the kernel. The new version of the policy may give their
+    // exceptions other end times, and `current` records those times.
     for (const rule of wanted) rule.current = rule.wanted;
     entry.specInForce = entry.spec;
     this.#deleteUnwanted(entry);
@@ -219,8 +226,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Makes the kernel enforce `version` for one rule, even if the rule should have another version. The allow-list of
-   * `version` must be loaded. Throws a NativeError.
+   * Makes the kernel enforce the allow-list and mode in `version` on the containers of `rule`. `version` may differ
+   * from `rule.wanted`, which the latest policy asks for. The allow-list must already be loaded. Throws a NativeError.
    */
   enforceRule(rule: PolicyRule, version: RuleVersion): void {
     this.#write(rule, version);
@@ -229,9 +236,9 @@ export class PolicyEntries {
   }
 
   /**
-   * Is called when a new version of a policy could not be loaded. If that version asks for monitor mode, this switches
-   * the rule to monitor mode and keeps its previous allow-list. A user can therefore stop denials even when the BPF
-   * maps are full. Never throws.
+   * Called when a new version of a policy could not be loaded. If that version asks for monitor mode, this switches the
+   * containers of `rule` to monitor mode, but keeps their previous allow-list. A user can therefore stop denials even
+   * when the BPF maps are full. Never throws.
    */
   breakGlass(rule: PolicyRule): void {
     const { scope, current, wanted, isWanted } = rule;
@@ -241,9 +248,9 @@ export class PolicyEntries {
   }
 
   /**
-   * Updates the entries of the `policies` map that an older agent let several workloads share. If all containers that
-   * use such an entry now need the same rules, the entry is rewritten in place, so that no container must be bound
-   * again. Never throws.
+   * Applies a policy's current rules to the policy IDs that an older agent gave to the containers of several workloads.
+   * If all containers with such an ID need the same rules, the ID's entry in the `policies` map is overwritten, so that
+   * no container has to be bound again. Otherwise the entry is left as it is. Never throws.
    * @param unclaimed the policy IDs to leave alone, because containers that the agent has not seen yet may use them
    */
   updateShared(entry: PolicyEntry, unclaimed: Pick<ReadonlySet<number>, 'has'>): void {
@@ -253,8 +260,8 @@ export class PolicyEntries {
       const subjects = [...new Set(scope.followed)];
       const version = findAgreedVersion(subjects);
       if (version === undefined || version === rule.current) continue;
-      // Do not write rules with exceptions under a policy ID that several workloads or images share. The next agent
-      // assumes that such an ID belongs to only one workload and image.
+      // If containers of several workloads or images share this policy ID, do not store rules with exceptions under it.
+      // After a restart, the agent assumes that an ID with exceptions belongs to only one workload and image.
       if (subjects.length > 1 && version.settings.hasExceptions === true) continue;
       this.#logFailure(() => {
         this.enforceRule(rule, version);
@@ -265,8 +272,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Marks a policy as failed, because its latest version could not be loaded, and returns the new state. If the wanted
-   * version asks for monitor mode, that mode is applied anyway.
+   * Records that the latest version of a policy could not be loaded, and returns the new state, which is `failed`. If
+   * that version asks for monitor mode, the containers are still switched to monitor mode.
    */
   fail(entry: PolicyEntry, error: Error): PolicyState {
     if (error instanceof TableFullError || error instanceof CapacityError) this.failed.set(entry, 'capacity');
@@ -294,8 +301,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Removes a rule that no container uses. If the policy was deleted or edited, other outdated rules may have been kept
-   * only because this rule was still in use, and those are removed too.
+   * Removes a {@link PolicyRule} that no container uses. If the policy was deleted or edited, the agent may have kept
+   * other rules of the old version only because this rule was still in use. It removes those too.
    */
   drop(entry: PolicyEntry, rule: PolicyRule): void {
     this.#delete(entry, rule);
@@ -340,8 +347,9 @@ export class PolicyEntries {
   }
 
   /**
-   * Assigns a policy ID of the previous agent to a rule. `inherited` is what the kernel holds under that ID. If the
-   * rule is to enforce something else by now, the ID's entry is overwritten with that.
+   * Makes `id`, a policy ID that the previous agent allocated, one of the IDs of `rule`. `inherited` is the allow-list
+   * and mode that the kernel has under that ID. If `rule.current` differs from that, `rule.current` is written to the
+   * kernel.
    */
   adoptId(rule: PolicyRule, id: number, inherited: RuleVersion): void {
     rule.ids.push(id);
@@ -349,8 +357,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Records the rules that the previous agent enforced on a container, for the time until this agent has loaded the
-   * policy itself. If those rules have no exceptions, new containers of the same name get them too.
+   * Records the allow-list and mode that the previous agent enforced on a container. They apply until this agent has
+   * loaded the policy itself. If they include no exceptions, they also apply to new containers with the same name.
    */
   adoptPolicy(entry: PolicyEntry, { container }: ExceptionSubject, inherited: RuleVersion): void {
     if (entry.specInForce === undefined && inherited.settings.hasExceptions !== true) {
@@ -368,8 +376,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Stops enforcing an allow-list that no container uses, so that the caller can unload it. Every policy that has this
-   * allow-list is marked as failed.
+   * Takes an allow-list that no container uses out of force, so that the caller can unload it and make room in the BPF
+   * maps. Every policy with this allow-list gets the state `failed`, because it is no longer fully loaded.
    */
   evict(list: AllowList): void {
     for (const entry of this.#entries.values()) {
@@ -389,7 +397,10 @@ export class PolicyEntries {
     this.#trackRemoval(this.#parts.lists.release(list));
   }
 
-  /** Returns whether an allow-list has been unloaded since the previous call, and resets that flag. */
+  /**
+   * Returns whether an allow-list has been removed from the kernel since the previous call. If so, a policy that did
+   * not fit into the BPF maps may fit now.
+   */
   takeRoom(): boolean {
     const hasRoom = this.#hasRoomAgain;
     this.#hasRoomAgain = false;
@@ -414,9 +425,10 @@ export class PolicyEntries {
   }
 
   /**
-   * Deletes the unused rules that the latest version of the policy no longer has. If a container still runs under such
-   * a rule, nothing is deleted yet. The policy's digest then still includes the old rules, which shows the controller
-   * that the node has not fully applied the new version.
+   * Deletes the rules that were removed from the policy by an edit, such as the allow-list of a container that is no
+   * longer listed. While a container still runs under one of those rules, none of them is deleted. They then remain
+   * part of the hash that the agent reports for the policy, so the controller can see that the node has not fully
+   * applied the edit.
    */
   #deleteUnwanted(entry: PolicyEntry): void {
     const unwanted = Array.from(entry.rules.values()).filter(({ isWanted }) => !isWanted);
@@ -425,9 +437,9 @@ export class PolicyEntries {
   }
 
   /**
-   * Deletes the rules of a removed policy that no container uses. For each container that still runs, the policy's
-   * general rule for that container name is kept too, because the reported state of the policy is computed from the
-   * general rules.
+   * Frees the rules of a deleted policy that no container uses any more. A running container uses its own copy of the
+   * policy's rule for its container name. The original of that copy is kept too, because the agent computes the
+   * policy's reported state from the originals.
    */
   #deleteUnused(entry: PolicyEntry): void {
     const described = new Set<PolicyRule | undefined>();
@@ -455,8 +467,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Records `next` as the enforced version of a rule. Takes over the caller's reference to the allow-list of `next`,
-   * and releases the allow-list of the previous version.
+   * Records that the kernel now enforces `next` for a rule, and releases the allow-list that it enforced before. The
+   * caller must not release `next.list`, because the rule now owns that reference.
    */
   #setCurrent(rule: PolicyRule, next: RuleVersion | undefined): void {
     const previous = rule.current;
@@ -474,7 +486,10 @@ export class PolicyEntries {
     for (const id of rule.ids) this.#parts.words.write(id, toPolicyValue(version));
   }
 
-  /** Writes the current version of a rule to all of its policy IDs again. Failures are logged, not thrown. */
+  /**
+   * Writes a rule's `current` allow-list and mode into the `policies` map again, under each of the rule's IDs. Errors
+   * are logged and not thrown.
+   */
   #restore({ ids, current }: PolicyRule): void {
     if (current === undefined) return;
     for (const id of ids) this.#logFailure(() => this.#parts.words.write(id, toPolicyValue(current)));
@@ -516,12 +531,18 @@ export class PolicyEntries {
   }
 }
 
-/** Returns whether the policy is in the kernel only because it was deleted while in use, or inherited at start. */
+/**
+ * Returns whether a policy is in the kernel although the agent has no current definition of it. Either the policy was
+ * deleted while containers used it, or the previous agent left it in the kernel and this agent has not received it yet.
+ */
 export function isRetained({ phase }: PolicyEntry): boolean {
   return phase.kind === 'removed' || phase.kind === 'inherited';
 }
 
-/** Returns the rule without exceptions that the enforced version of the policy has for a container name. */
+/**
+ * Returns the allow-list and mode for containers with this name, before any exceptions are applied. The result comes
+ * from the version of the policy that the kernel enforces, which may not be the latest one.
+ */
 export function commonInForce(
   { rules, specInForce }: PolicyEntry,
   container: string,
@@ -533,8 +554,9 @@ export function commonInForce(
 
 /**
  * Returns the `defaultRules` that the previous agent probably enforced. A new container needs them if this agent has
- * failed to load the policy. The BPF maps do not say which rules were the default. So this looks at the running
- * containers that the policy does not list by name, and returns their rules if they all have the same.
+ * failed to load the policy. The BPF maps do not say which allow-list came from `defaultRules`. So this function looks
+ * at the running containers that the policy does not list by name. If the kernel enforces the same rules on all of
+ * them, it returns those rules, and otherwise undefined.
  */
 export function findInheritedDefault(
   { rules, specInForce }: PolicyEntry,

@@ -1,8 +1,10 @@
-// Defines a "rule": the allow-list, mode and settings that the kernel enforces on some containers of a policy.
-// Containers refer to a rule by a number, the policy ID, which is the key of the `policies` map.
-// Containers share a rule only if they have the same name, workload and image repository, so that no version of the
-// policy can treat them differently. An edit of the policy therefore never has to bind a container to another rule: one
-// write to the `policies` map switches the container from the old version to the new one.
+// Defines a "rule": what the kernel enforces on some containers of a policy. A rule consists of an allow-list, a mode,
+// and flags such as `drift: Deny`. Containers refer to their rule by a number, the policy ID, which is the key of the
+// `policies` map.
+//
+// Containers share a rule only if they have the same name, workload and image repository, because no edit of the policy
+// can treat such containers differently. After an edit, the agent therefore only overwrites the rule's entry in the
+// `policies` map, and does not have to move a container to another rule.
 import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { DEFAULT_RULES, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
@@ -12,9 +14,9 @@ import type { AllowList } from './allow-list.ts';
 import { isSamePolicyValue, type KernelSettings, type PolicyValue } from './policy-values.ts';
 
 /**
- * Identifies a section of a policy: the rules for one container name, or those for all other containers. No container
- * is bound to such a section directly. The agent copies it into a rule for each workload and image, and adds the
- * exceptions there.
+ * Identifies a section of a policy: one entry of `rulesByContainer`, or what applies to all other containers.
+ * Containers are not bound to such a section directly, because exceptions can differ between them. Instead, the agent
+ * makes a copy of the section for each workload and image, and adds the exceptions to that copy.
  */
 export type CommonScope =
   | { readonly kind: 'container'; readonly name: string }
@@ -27,22 +29,28 @@ export type RuleScope =
   /** The containers that have the same name, workload and image repository. */
   | { readonly kind: 'subject'; readonly subject: ExceptionSubject }
   /**
-   * The containers to which an older agent gave one common policy ID, although they may belong to different workloads.
-   * While they all need the same rules, the agent rewrites the entry of that ID. A container that needs other rules
-   * gets another ID. `followed` holds, for each of these containers, the rule that it would have if it did not share
-   * the ID.
+   * A group of containers to which an older agent gave the same policy ID, although they may belong to different
+   * workloads. As long as they all need the same allow-list and mode, they keep that ID, and the agent updates its
+   * entry in the `policies` map. A container that needs something else gets another ID. `followed` holds the rule that
+   * each of these containers would have without the shared ID.
    */
   | { readonly kind: 'shared'; readonly policyId: number; readonly followed: PolicyRule[] };
 
-/** The allow-list, mode and settings of a rule at one time. A version holds one reference to its allow-list. */
+/**
+ * What the kernel enforces, or should enforce, on a group of containers: an allow-list, a mode, and flags such as
+ * `drift: Deny`. Each `RuleVersion` owns one reference to its allow-list.
+ */
 export interface RuleVersion {
   readonly list: AllowList;
-  /** The `spec.mode` of the policy. If `settings.ownMode` is set, the kernel applies that mode instead. */
+  /**
+   * The `spec.mode` of the policy. An exception can give these containers another mode. That mode is in
+   * `settings.ownMode`, and takes precedence.
+   */
   readonly mode: PolicyMode;
   readonly settings: KernelSettings;
   /**
-   * How this version was computed from the policy's exceptions. Absent if no exception applies, and for a version that
-   * was inherited from the previous agent.
+   * The policy spec whose exceptions are included in this version, and the time at which the next of them ends. It is
+   * absent if no exception applies, or if the version was inherited from the previous agent.
    */
   readonly resolution?: Resolution;
 }
@@ -62,13 +70,16 @@ export interface PolicyRule {
   /** The version that is in force, or undefined while the rule is not loaded. */
   current: RuleVersion | undefined;
   /**
-   * The keys under which the rule is stored in the `policies` map. The list is empty while no container uses the rule.
-   * It can have several IDs, because containers keep the ID that the previous agent gave them.
+   * The policy IDs under which this rule is stored in the `policies` map. The list is empty while no container uses the
+   * rule. It can hold several IDs, because running containers keep the IDs that the previous agent gave them.
    */
   readonly ids: number[];
   /** The number of references that containers hold to this rule. */
   users: number;
-  /** Whether the latest policy still has this rule. A dropped rule stays in force until its containers are rebound. */
+  /**
+   * Whether the latest version of the policy still has this rule. If an edit has removed the rule, the kernel keeps
+   * enforcing it until its containers are bound again.
+   */
   isWanted: boolean;
 }
 
@@ -97,8 +108,8 @@ export class RuleSet {
   }
 
   /**
-   * Returns the rule without exceptions that the latest policy has for a container name, or undefined if the policy
-   * does not restrict that container.
+   * Returns the section of the latest policy that applies to containers with this name, before any exceptions are
+   * applied. Returns undefined if the policy does not restrict such containers.
    */
   common(container: string): PolicyRule | undefined {
     const candidates = [
@@ -148,8 +159,8 @@ export function subjectKey({ container, workload, image = '' }: ExceptionSubject
 }
 
 /**
- * Converts the name under which a section appears in a policy's digest into that section. The name is either a
- * container name, or a reserved name for `defaultRules` or `unlistedContainers: deny`.
+ * Returns the section of a policy that `name` stands for in the policy's digest, which is the hash of its rules. `name`
+ * is either a container name, or a reserved name for `defaultRules` or for `unlistedContainers: deny`.
  */
 export function parseDigestName(name: string): CommonScope {
   if (name === DEFAULT_RULES) return { kind: 'default' };
@@ -168,8 +179,8 @@ export function commonScopeOf(spec: WorkloadPolicySpec, container: string): Comm
 }
 
 /**
- * Returns the name under which a rule enters the digest of its policy. Returns undefined for the rules of individual
- * workloads, which are not part of the digest.
+ * Returns the name that stands for a section of a policy in the policy's digest, which is the hash of its rules.
+ * Returns undefined for the copies that the agent makes for individual workloads, because the digest leaves those out.
  */
 export function toDigestName(scope: RuleScope): string | undefined {
   switch (scope.kind) {
@@ -185,15 +196,18 @@ export function toDigestName(scope: RuleScope): string | undefined {
   }
 }
 
-/** Returns the mode that a rule has at `nowMs`. A pod's own label for monitor mode is not considered. */
+/**
+ * Returns the mode of `version` at the time `nowMs`, which depends on whether temporary monitor mode has ended by then.
+ * It ignores the label with which a single pod can ask for monitor mode.
+ */
 export function modeAt(version: RuleVersion, nowMs: number): PolicyMode {
   return nowMs < monitorsUntil(version) ? 'monitor' : 'protect';
 }
 
 /**
- * Returns `version` with the monitor mode of `other`: the result stays in monitor mode for at least as long as `other`
- * does. If `version` already does so, it is returned itself. The result keeps the allow-list of `version`, so it needs
- * no additional room in the kernel. It lets a further program run only while `other` would deny nothing either.
+ * Returns a copy of `version` that stays in monitor mode for at least as long as `other`. If `version` already stays in
+ * monitor mode that long, it is returned unchanged. Only the mode is taken from `other`. The allow-list remains that of
+ * `version`, so the result needs no additional room in the kernel.
  */
 export function withMonitoringOf(version: RuleVersion, other: RuleVersion, nowMs: number): RuleVersion {
   const untilMs = monitorsUntil(other);
@@ -221,7 +235,10 @@ export function toPolicyValue({ list, mode, settings }: RuleVersion): PolicyValu
   };
 }
 
-/** Returns the enforced version of these rules if they all decide the same way, and otherwise undefined. */
+/**
+ * If the kernel enforces the same allow-list, mode and flags for all of these rules, returns that common version.
+ * Otherwise returns undefined.
+ */
 export function findAgreedVersion(rules: readonly PolicyRule[]): RuleVersion | undefined {
   const first = rules[0]?.current;
   if (first === undefined) return undefined;
@@ -232,7 +249,9 @@ export function findAgreedVersion(rules: readonly PolicyRule[]): RuleVersion | u
   return isAgreed ? first : undefined;
 }
 
-/** Converts an entry that the previous agent left in the `policies` map into a version of a rule. */
+/**
+ * Converts a value that the previous agent left in the `policies` map, and its allow-list, into a {@link RuleVersion}.
+ */
 export function toInheritedVersion(word: PolicyValue, list: AllowList): RuleVersion {
   const { list: _listId, hasPatterns: _hasPatterns, mode, ...settings } = word;
   return { list, mode, settings };

@@ -14,17 +14,19 @@ export interface PolicyState {
   readonly message?: string;
   /** The number of paths and patterns in the loaded allow-lists, summed over all containers of the policy. */
   readonly paths: number;
-  /** The `policyDigest` of the loaded rules. Nodes that have loaded the same rules report the same digest. */
+  /**
+   * A hash of the rules that the node has loaded for this policy (see `policyDigest`). Nodes that have loaded the same
+   * rules report the same hash.
+   */
   readonly digest: string;
   /**
-   * Identifies the version of the policy that the agent has seen. It is set, in place of `digest`, if the policy is not
-   * loaded because no pod of this node needs it. The node loads this version, or a later one, before it starts a pod
-   * that does.
+   * Identifies the version of the policy that the agent has seen but not loaded. It is set instead of `digest` when no
+   * pod on this node needs the policy. Before such a pod starts, the agent loads this version or a later one.
    */
   readonly revision?: string;
   /**
-   * The ways in which the policy applies to pods that do not name it, for example as a namespace's default. It is set
-   * only in the states that the agent reports to the controller, and only if the list is not empty.
+   * How the policy applies to pods that do not name it in their label, for example through `binding.allPods`. The field
+   * is set only in the states that the agent reports to the controller, and is omitted if the list would be empty.
    */
   readonly roles?: readonly ImplicitRole[];
 }

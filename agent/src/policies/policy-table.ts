@@ -1,6 +1,6 @@
-// Keeps the policies of this node in the kernel, keyed by `namespace/name`. The policy source (the API server or a
-// directory) applies and removes policies. The container binder acquires a reference to each container's rules, and
-// those rules stay in force for as long as the reference is held.
+// Keeps the policies of this node in the kernel, keyed by `namespace/name`. When a policy is created, edited or
+// deleted, the agent calls `apply` or `remove`. When it binds a container, it calls `acquire` to get a reference to
+// that container's allow-list and mode. Those stay in the kernel until the reference is released.
 import { describeError, toError } from '@runtime-enforcer/api/base/errors';
 import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -61,7 +61,10 @@ export type LoadedPolicies = Pick<
 interface PolicyTableParts {
   readonly native: Pick<Native, 'waitForReaders'>;
   readonly maps: KernelMaps;
-  /** Attaches the BPF programs that check interpreters and libraries. Absent if no program is attached to the maps. */
+  /**
+   * Attaches the additional BPF programs that check the interpreters and libraries which a container loads. It is
+   * absent if the BPF maps are used without any attached program.
+   */
   readonly fileChecks?: FileChecks;
   readonly log: Logger;
   readonly countFailure: CountFailure;
@@ -92,7 +95,8 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
   const common = { lists, words, grace, log, countFailure };
   const entries = new PolicyEntries(common);
   const inheritance = await createInheritance({ ...common, maps, writer: tables, hints });
-  // Detach the checks of interpreters and libraries that no inherited policy needs. `reconcile` logs its own failures.
+  // The previous agent may have attached the BPF programs that check interpreters and libraries. Detach them if no
+  // inherited policy needs them. `reconcile` logs its own errors, so its result is not awaited.
   void fileChecks?.reconcile();
   return new PolicyTable(parts, { paths, tables, lists, words, entries, inheritance });
 }
@@ -109,8 +113,9 @@ export class PolicyTable {
   readonly #pace = createBackgroundPacer();
   readonly #targets = new WeakMap<RuleReference, ReferenceTarget>();
   /**
-   * One extra reference for each policy ID that the previous agent gave to several containers, by that ID. It keeps the
-   * ID in the kernel even if the first of those containers ends before this agent has found the others.
+   * The previous agent may have given one policy ID to several containers. For each such ID, this map holds an extra
+   * reference. Without it, the ID would be removed from the kernel if the first of those containers ended before this
+   * agent had found the others.
    */
   readonly #forUnclaimed = new Map<number, RuleReference>();
   #isComplete = false;
@@ -168,8 +173,9 @@ export class PolicyTable {
   }
 
   /**
-   * Declares that the policy source has reported all existing policies. Until this call, new containers may be bound to
-   * policies that were inherited from the previous agent.
+   * Declares that the agent has received all existing policies. Until this call, a new container may be bound to a
+   * policy that the previous agent left in the kernel. Afterwards, such a policy counts as missing unless this agent
+   * has received it too.
    */
   complete(): void {
     this.#isComplete = true;
@@ -196,8 +202,9 @@ export class PolicyTable {
     const entry = this.#entries.get(namespacedName);
     if (entry === undefined) return { kind: 'unknown' };
     const subject = { container, workload: pod.workload, image: pod.image };
-    // If usable rules are already in force, answer at once instead of waiting for a policy update in progress. Rules
-    // are not usable if they lack the exceptions that apply to this container.
+    // If the kernel already has an allow-list for this container, return it at once, and do not wait for an update of
+    // the policy that may be in progress. That shortcut is not taken if the policy has exceptions for the container
+    // that are not in the kernel yet.
     const rule = entry.rules.of(subject) ?? this.#copyCommonRule(entry, subject);
     if (rule?.current !== undefined && !lacksExceptions(entry, rule.current, subject)) {
       const lookup = this.#lookUp(entry, subject, rule);
@@ -208,15 +215,17 @@ export class PolicyTable {
       await this.#loadRuleOf(entry, subject);
       const loaded = entry.rules.of(subject);
       const lookup = this.#lookUp(entry, subject, loaded);
-      // If the rule could not be loaded, drop it. Otherwise every later load of this policy would fail on it too.
+      // If the container's allow-list could not be loaded, the container does not use `loaded`. Remove it from the
+      // policy, or every later attempt to load the policy would fail on the same allow-list.
       if (loaded !== undefined) this.#dropIfUnused(entry, loaded);
       return lookup;
     });
   }
 
   /**
-   * Returns a reference to the policy ID that the previous agent gave to a running container. Returns undefined if the
-   * ID is unknown, if it belongs to other rules, or if the policy no longer restricts the container.
+   * Takes over the policy ID that the previous agent gave to a running container, and returns a reference to it.
+   * Returns undefined if the ID is unknown, if it belongs to another policy or to other containers, or if the policy no
+   * longer restricts this container.
    * @param slotCount how many entries of the `containers` map use this ID
    */
   inherit(
@@ -242,8 +251,9 @@ export class PolicyTable {
       subject,
       policyId,
     };
-    // Agents up to 0.7.0 gave one policy ID to all workloads without exceptions. The maps do not show which agent
-    // version wrote them, so treat an ID that several containers use as possibly shared between workloads.
+    // Agents up to release 0.7.0 gave the same policy ID to the containers of different workloads, if no exceptions
+    // applied to them. The maps do not show which release wrote them. So if several containers use this ID and it has
+    // no exceptions, assume that they may belong to different workloads.
     if (slotCount > 1 && claim.word.hasExceptions !== true) {
       const shared = this.#entries.add(entry, { kind: 'shared', policyId, followed: [] }, inherited);
       shared.isWanted = false;
@@ -265,9 +275,10 @@ export class PolicyTable {
   }
 
   /**
-   * Is used when a container's workload or image becomes known after the container was bound, so that another rule is
-   * now meant for it. If both rules decide the same way, this moves the container's reference `inForce` and its policy
-   * ID to the rule of `acquired`. The container can then keep its entry in the `containers` map. Does nothing if
+   * Avoids binding a container again when its workload or image becomes known only after it was bound. `inForce` is the
+   * reference that the container uses now, and `acquired` is the reference for its real workload and image. If both
+   * have the same allow-list, mode and flags, this method makes `inForce` and its policy ID point to the rule of
+   * `acquired`. The container's entry in the `containers` map can then stay as it is. The method does nothing if
    * another container uses either rule.
    */
   redirect(inForce: RuleReference, acquired: RuleReference): void {
@@ -285,7 +296,8 @@ export class PolicyTable {
   }
 
   /**
-   * Removes the policies of the previous agent that no running container has claimed.
+   * Removes the policies that the previous agent left in the kernel, if this agent has found no running container that
+   * uses them.
    * @param kept the policy IDs to keep, because entries of the `containers` map still use them
    */
   async dropInherited(kept: ReadonlySet<number> = new Set()): Promise<void> {
@@ -337,9 +349,9 @@ export class PolicyTable {
   }
 
   /**
-   * Creates the rule for a container without waiting, by copying the policy's rule for that container name. Returns
-   * undefined if a copy would be wrong, for example because the enforced or the latest version of the policy has
-   * exceptions for the container.
+   * Creates the {@link PolicyRule} for one container, by copying what the policy has for containers of that name. That
+   * needs no loading, so the caller does not have to wait. Returns undefined if a plain copy would be wrong, for
+   * example because the enforced or the latest version of the policy has exceptions for the container.
    */
   #copyCommonRule(entry: PolicyEntry, subject: ExceptionSubject): PolicyRule | undefined {
     const { spec, specInForce, phase } = entry;
@@ -347,8 +359,9 @@ export class PolicyTable {
     const current = commonInForce(entry, subject.container)?.current;
     const wanted = entry.rules.common(subject.container)?.wanted;
     if (current === undefined || wanted === undefined || hasExceptions(spec, subject)) return undefined;
-    // The kernel still enforces an older version, whose exceptions may apply to this container. If that version was
-    // inherited from the previous agent, its exceptions are unknown, so copying is not safe either.
+    // If the kernel still enforces an older version of the policy, that version may have exceptions for this container,
+    // and a copy would lack them. So make no copy if it has such exceptions. Also make no copy if the previous agent
+    // loaded that version (`specInForce` is undefined), because its exceptions are then unknown.
     if (spec !== specInForce && (specInForce === undefined || hasExceptions(specInForce, subject)))
       return undefined;
     return this.#entries.add(entry, { kind: 'subject', subject }, current, wanted);
@@ -393,8 +406,9 @@ export class PolicyTable {
   }
 
   /**
-   * Returns the rule for a container that the previous agent bound, and creates the rule if necessary. The container
-   * keeps the `inherited` version until this agent has loaded the container's rules from the policy.
+   * Returns the {@link PolicyRule} for a container that the previous agent bound, and creates it if necessary.
+   * `inherited` is the allow-list and mode that the kernel enforces on the container now. They stay in force until this
+   * agent has loaded the policy for that container.
    */
   #adoptRuleOf(entry: PolicyEntry, subject: ExceptionSubject, inherited: RuleVersion): PolicyRule {
     const isApplied = entry.phase.kind === 'applied';
@@ -413,8 +427,9 @@ export class PolicyTable {
   }
 
   /**
-   * Returns a further reference to an inherited policy ID that another container has already claimed. Returns undefined
-   * if the ID has been freed, or if its rule does not cover this container.
+   * Returns a reference for a further container that the previous agent bound to a policy ID, when this agent has
+   * already taken that ID over for another container. Returns undefined if the ID has been freed since then, or if the
+   * ID's rule is not meant for this container.
    */
   #joinInherited(claimed: ReferenceTarget): RuleReference | undefined {
     const { entry, rule, subject, policyId } = claimed;
@@ -444,29 +459,37 @@ export class PolicyTable {
     if (failure !== undefined) throw failure;
   }
 
-  /** Recomputes a rule whose exception has ended, using the same version of the policy as before. */
+  /**
+   * If an exception in `rule` has ended, computes the rule again without that exception, and loads the result. It uses
+   * the version of the policy from which the rule was computed, even if a newer version exists.
+   */
   async #updateRuleInForce(entry: PolicyEntry, rule: PolicyRule): Promise<void> {
     const { scope, current } = rule;
     if (scope.kind !== 'subject' || current?.resolution === undefined) return;
     if (!isOutdated(current, Date.now())) return;
     const version = await runInSlices(takeExceptionRule(this.#lists, current.resolution.spec, scope.subject));
     if (version === undefined) return;
-    // If a newer version of the policy asks for monitor mode but failed to load, `breakGlass` has switched this rule to
-    // monitor mode anyway. Recomputing the rule from the older version must not undo that.
+    // A newer version of the policy may have asked for monitor mode, but failed to load. The agent has then switched
+    // `current` to monitor mode anyway. `version` comes from the older policy, so carry the monitor mode over, or the
+    // container would return to protect mode.
     await this.#loadAndEnforce(entry, rule, withMonitoringOf(version, current, Date.now()));
   }
 
   /**
-   * Loads and enforces `version` for one rule, although the latest policy asks for another version. Takes over the
-   * caller's reference to the allow-list.
+   * Loads the allow-list of `version`, and enforces `version` on the containers of `rule`. This is used for an older
+   * version of the policy, when the latest one is not in force. The method releases the caller's reference to the
+   * allow-list.
    */
   async #loadAndEnforce(entry: PolicyEntry, rule: PolicyRule, version: RuleVersion): Promise<void> {
     try {
       this.#fileChecks?.require(entry, version.settings.enabled);
       await this.#fileChecks?.reconcile();
-      // This is a loop because a failure or eviction of another policy can unload a shared allow-list during the wait.
+      // Load the allow-list until it has an ID, which means that it is in the kernel. One attempt may not be enough.
+      // Policies share equal allow-lists, so during the `await`, another policy can unload this one when it fails to
+      // load or is evicted.
       while (version.list.id === 0) await this.#loader.loadNeeded(entry, version.list);
-      // The rule has been deleted if its last container ended during the wait.
+      // If the rule's last container ended while the allow-list was loading, the rule has been deleted, and there is
+      // nothing to enforce.
       if (entry.rules.has(rule)) this.#entries.enforceRule(rule, version);
       this.#entries.updateShared(entry, this.#forUnclaimed);
     } finally {
@@ -509,7 +532,8 @@ export class PolicyTable {
     const attempts = Array.from(failed, (entry) =>
       this.#entries.serialized(entry, async () => {
         if (!this.#entries.failed.has(entry)) return;
-        // An exception may have ended since the failed attempt. Recompute the rules, or the retry would bring it back.
+        // An exception may have ended since the agent last tried to load the policy. Compute the rules again in that
+        // case, or this attempt would put the ended exception back into force.
         const nowMs = Date.now();
         if (entry.rules.values().some(({ wanted }) => isOutdated(wanted, nowMs)))
           await runInSlices(this.#wanted.setSubjects(entry, () => entry.rules.subjects()));
@@ -568,7 +592,8 @@ export class PolicyTable {
 
   #onUnused(entry: PolicyEntry, rule: PolicyRule): void {
     if (entry.rules.values().every(({ users }) => users === 0)) this.#entries.inUse.delete(entry);
-    // Keep the inherited rules until all policies have arrived, because a crashed container may restart before then.
+    // This policy comes from the previous agent, and this agent has not received all policies yet. Keep its rules
+    // although no container uses them, because a crashed container may restart and need them before the policy arrives.
     if (entry.phase.kind === 'inherited' && !this.#isComplete) return;
     this.#entries.freeIds(rule);
     if (isRetained(entry) || !rule.isWanted) {
@@ -577,14 +602,15 @@ export class PolicyTable {
       return;
     }
     void this.#entries.serialized(entry, () => this.#dropIfUnused(entry, rule));
-    // The policy has failed to load, possibly only because the allow-list with this rule's exceptions did not fit into
-    // the maps. No container needs that allow-list any more, so try again.
+    // If the policy could not be loaded, the cause may have been that the allow-list with this container's exceptions
+    // did not fit into the BPF maps. No container needs that allow-list any more, so try to load the policy again.
     if (rule.wanted.resolution !== undefined && this.#entries.failed.has(entry)) void this.#retry([entry]);
   }
 
   /**
-   * Drops a container's rule if no container uses it. Must be called inside {@link PolicyEntries.serialized}, because
-   * otherwise a starting container could be loading that rule at the same time.
+   * Removes a {@link PolicyRule} that was created for particular containers, if none of them uses it any more. Call it
+   * only inside {@link PolicyEntries.serialized}. Otherwise it could remove a rule that is just being loaded for a
+   * starting container.
    */
   #dropIfUnused(entry: PolicyEntry, rule: PolicyRule): void {
     if (rule.scope.kind === 'subject' && rule.users === 0 && !isRetained(entry))

@@ -13,18 +13,28 @@ import type { KernelMaps } from '../kernel/maps.ts';
 import type { NativeMap } from '../kernel/native.ts';
 
 const NS_PER_MS = 1_000_000n;
-/** The latest end time that is stored: 500 years after the boot, which still fits into 64 bits as nanoseconds. */
+/**
+ * The latest time until which temporary monitor mode can last, in milliseconds after the boot. It is 500 years, which
+ * still fits into the kernel's 64-bit count of nanoseconds.
+ */
 const BOOT_MS_MAX = 500 * 365 * 86_400_000;
-/** The smallest change of the wall clock for which the end times in the kernel are rewritten. */
+/**
+ * If the wall clock is changed by at least this much, the agent corrects the times at which the kernel ends temporary
+ * monitor mode.
+ */
 const CLOCK_STEP_MS = 1_000;
 
-/** The settings that the kernel applies to a container, including those that are not part of the policy's digest. */
+/**
+ * The options that the kernel applies to a container besides its allow-list, such as `drift: Deny`. This type extends
+ * {@link RuleSettings} with fields that are not part of the hash which the agent reports for the policy.
+ */
 export interface KernelSettings extends RuleSettings {
-  /** Set if these settings include exceptions, and therefore apply only to one workload or image. */
+  /** Set if exceptions of the policy were applied. The rules are then valid only for one workload or image. */
   readonly hasExceptions?: true;
   /**
-   * The end of temporary monitor mode, in milliseconds since 1970. Until then the kernel denies nothing, whatever the
-   * mode is. The kernel stores only one end time for each policy ID, so this field overrides `monitorUntilMs`.
+   * The end of temporary monitor mode, in milliseconds since 1970. Until then the kernel denies nothing, even in
+   * protect mode. The kernel can store only one end time for each policy ID. So if `monitorUntilMs` is set too, this
+   * field is stored and `monitorUntilMs` is not.
    */
   readonly openUntilMs?: number;
 }
@@ -41,14 +51,15 @@ export interface PolicyValues {
   /** Reserves a free policy ID. Returns undefined if all IDs are in use. */
   allocate(): number | undefined;
   /**
-   * Announces the settings of a rule that no container uses yet, but that can be written to the kernel at any moment.
-   * The BPF programs that the settings need, such as the check of libraries, then stay attached, and changes of the
-   * wall clock are watched. Pass undefined to withdraw the settings.
+   * Declares that `settings` may be written to the kernel at any moment, as soon as a container needs `rule`. The agent
+   * then keeps the BPF programs attached that those settings need, such as the one that checks libraries. If the
+   * settings have an end time, it also keeps watching for changes of the wall clock. Pass undefined to withdraw the
+   * declaration.
    */
   prepare(rule: object, settings: RuleSettings | undefined): void;
   /** Sets the allow-list, mode and flags of a policy ID in one atomic write. Throws a NativeError. */
   write(id: number, word: PolicyValue): void;
-  /** Sets the value of a policy ID to zero, without freeing the ID. Throws a NativeError. */
+  /** Sets the value of a policy ID to zero, which denies every exec. The ID stays allocated. Throws a NativeError. */
   clear(id: number): void;
   /** Makes a policy ID available again. No container may still use the ID. */
   free(id: number): void;
@@ -62,13 +73,19 @@ export interface PolicyValues {
   readonly capacity: number;
 }
 
-/** Creates the writer of the `policies` map. It reports to `fileChecks` which BPF programs each written value needs. */
+/**
+ * Creates the writer of the `policies` map. For each value that it writes, it tells `fileChecks` whether the BPF
+ * programs that check interpreters and libraries must be attached.
+ */
 export function createPolicyValues(
   maps: Pick<KernelMaps, 'policies' | 'monitorWindows'>,
   fileChecks?: FileChecks,
 ): PolicyValues {
   const map = maps.policies;
-  /** The values that this agent wrote with an end time, by policy ID. They stay here after the time has passed. */
+  /**
+   * The values of the `policies` map that this agent wrote together with an end time for monitor mode, by policy ID. A
+   * value is not removed from here when its end time passes.
+   */
   const timed = new Map<number, PolicyValue>();
   let bootedAtMs = readBootTime();
   const preparedWindows = new Set<object>();
@@ -94,18 +111,21 @@ export function createPolicyValues(
   const readEnd = (id: number): number => bootedAtMs + readBootMs(maps.monitorWindows, id);
 
   /**
-   * Writes a value and its end time, which are in two maps. The writes are ordered so that an exec between them is
-   * decided either by the old rules or by the new rules.
+   * Writes a policy ID's value into the `policies` map, and the time at which its monitor mode ends into the
+   * `monitor_windows` map. An exec can happen between the writes. Their order ensures that the kernel decides such an
+   * exec either by the old rules or by the new rules, and never by a mixture.
    */
   const storeWithEnd = (id: number, wanted: PolicyValue): void => {
-    // Do not write an end time that has already passed. The end time is written before the new value, so it would cut
-    // short the monitor mode of the old value, which is still in force at that moment.
+    // If the new value's monitor mode has already ended, do not write its end time. An end time is written before its
+    // value, so for a moment it applies to the old value. A time in the past would end the old value's monitor mode too
+    // early.
     const word = withoutEnded(wanted);
     const untilMs = endOf(word);
     const previous = untilMs === undefined ? 0n : readWord(map, id);
-    // The end of temporary monitor mode and the time of `allowPodMonitorUntil` share one map entry, and a flag in the
-    // value says which is meant. If temporary monitor mode is being removed, clear its flag before writing the other
-    // time. Otherwise all containers of this ID would be in monitor mode between the two writes.
+    // The `monitor_windows` map holds one time for each policy ID. If the flag `POLICY_HAS_OPENING` is set, all
+    // containers of the ID are in monitor mode until that time. Otherwise the time is that of `allowPodMonitorUntil`,
+    // and applies only to pods that ask for monitor mode. When the first meaning changes to the second, clear the flag
+    // before writing the new time. Otherwise all containers would be in monitor mode between the two writes.
     if (word.openUntilMs === undefined && hasFlag(previous, PolicyFlag.POLICY_HAS_OPENING)) {
       const isOpen = readEnd(id) > Date.now();
       store(id, encodePolicyWord(isOpen ? word : decodePolicyValue(previous)));
@@ -179,8 +199,8 @@ export function createPolicyValues(
 }
 
 /**
- * Reads the mode that the kernel applies to a policy ID now, or undefined if the ID is unused. A pod's own label for
- * monitor mode is not considered.
+ * Reads from the kernel which mode it applies to a policy ID now. Returns undefined if the ID is unused. It ignores the
+ * label with which a single pod can ask for monitor mode.
  */
 export function readModeInForce(
   { policies, monitorWindows }: Pick<KernelMaps, 'policies' | 'monitorWindows'>,
@@ -194,8 +214,9 @@ export function readModeInForce(
 }
 
 /**
- * Returns whether two values of the `policies` map make the kernel decide the same way. Their end times may differ by
- * less than a second, because a time that was read back from the kernel is not exact.
+ * Returns whether two values of the `policies` map have the same allow-list, mode and flags. If they have end times for
+ * monitor mode, a difference of less than a second is ignored, because a time that was read back from the kernel is not
+ * exact.
  */
 export function isSamePolicyValue(one: PolicyValue, other: PolicyValue): boolean {
   const [first, second] = [withoutEnded(one), withoutEnded(other)];

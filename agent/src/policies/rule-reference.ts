@@ -14,7 +14,7 @@ export interface RuleReference {
   readonly policyId: number;
   /** False if the policy restricts the container only through `unlistedContainers: deny`. */
   readonly listed: boolean;
-  /** Whether the current rules need to know if a file comes from the image, as `drift: Deny` does. */
+  /** Whether the container's rules depend on whether a file comes from the image, for example with `drift: Deny`. */
   readonly checksImage: boolean;
   /** Whether the current rules depend on the caller or the arguments of an exec. */
   readonly hasConditions: boolean;
@@ -22,11 +22,16 @@ export interface RuleReference {
   readonly stale: boolean;
   /** Identifies the container name, workload and image for which this reference was acquired. */
   readonly subjectKey?: string;
-  /** Gives the reference back. Call this only when the BPF program can no longer find the container in its maps. */
+  /**
+   * Gives the reference back, so that the agent may remove the rules from the kernel. Call this only after the
+   * container has been removed from the BPF maps, when the BPF program can no longer use `policyId` for it.
+   */
   release(): void;
 }
 
-/** The rule of a policy for one container, or the reason why there is none. */
+/**
+ * The result of looking up what a policy enforces on one container: a reference to its rules, or why there are none.
+ */
 export type RuleLookup =
   | { readonly kind: 'enforced'; readonly rule: RuleReference; readonly mode: PolicyMode }
   /** The policy has no rules for the container, and allows unlisted containers. */
@@ -39,11 +44,14 @@ export type RuleLookup =
 /** The policy and the rule to which a container's {@link RuleReference} points. */
 export interface ReferenceTarget {
   readonly entry: PolicyEntry;
-  /** The container's own rule. Only `PolicyTable.redirect` changes this field and `subject`. */
+  /**
+   * The allow-list and mode that are meant for this container. Only `PolicyTable.redirect` may reassign this field or
+   * `subject`.
+   */
   rule: PolicyRule;
   /**
-   * The rule that owns `policyId`, if the container still uses an ID that the previous agent gave to several
-   * containers.
+   * Set if the container still uses a policy ID that the previous agent gave to several containers. The kernel then
+   * enforces this rule, which those containers share, instead of `rule`.
    */
   readonly shared?: PolicyRule;
   subject: ExceptionSubject;
@@ -98,9 +106,9 @@ export function hasExceptions(spec: WorkloadPolicySpec | undefined, subject: Exc
 }
 
 /**
- * Returns whether the policy has exceptions for a container although `version`, the container's rules, includes none.
- * This happens if the rules are older than the policy, if they were inherited from the previous agent, or if the clock
- * was set back.
+ * Returns whether `version` was computed without exceptions, although the policy now has exceptions for this container.
+ * That happens if `version` comes from before an edit of the policy, or from the previous agent. It also happens if the
+ * clock was set back, so that an ended exception applies again.
  */
 export function lacksExceptions(
   entry: PolicyEntry,

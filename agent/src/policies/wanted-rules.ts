@@ -1,5 +1,6 @@
-// Compiles a policy into the rules that the containers of this node should have. The work runs in steps, so that it
-// does not block the event loop. Nothing here changes what the kernel enforces; policy-table.ts does that afterwards.
+// Compiles a policy into the allow-lists and modes that the containers of this node should have. The functions are
+// generators, which pause regularly so that they do not block the event loop. Nothing here changes what the kernel
+// enforces. policy-table.ts does that afterwards.
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { truncate } from '@runtime-enforcer/api/base/truncate';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -44,7 +45,10 @@ export class WantedRules {
     this.#clock = clock;
   }
 
-  /** Compiles a new version of a policy, and records the result in `entry`. The entry changes only in the last step. */
+  /**
+   * Compiles a new version of a policy, and stores the result in `entry`. The generator changes `entry` only after its
+   * last pause, so other code never sees a half-compiled policy.
+   */
   *setPolicy(entry: PolicyEntry, policy: WorkloadPolicy): Steps {
     const { spec } = policy;
     const { rules, error } = yield* this.#takeCommonRules(spec);
@@ -96,8 +100,9 @@ export class WantedRules {
   }
 
   /**
-   * Compiles the rules, including exceptions, for each container that `listSubjects` returns. Containers can come and
-   * go between the steps, so `listSubjects` is called repeatedly, and the result matches its last answer.
+   * Compiles the allow-list and mode, including exceptions, for each container that `listSubjects` returns. Containers
+   * can start and end while this generator is paused. So it calls `listSubjects` repeatedly, and returns rules for
+   * exactly the containers of the last call.
    */
   *#takeSubjectRules(
     entry: PolicyEntry,

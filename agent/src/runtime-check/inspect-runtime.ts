@@ -9,7 +9,10 @@ import {
 import { evaluateRuntime, type RuntimeFacts, type RuntimeFinding } from './runtime-findings.ts';
 import { findRuntimeProcesses } from './runtime-processes.ts';
 
-/** Inspects the container runtime through NRI, /proc and, if mounted, its configuration. */
+/**
+ * Checks whether the container runtime is set up for the agent. It asks the runtime through NRI, looks at its processes
+ * in /proc, and reads its configuration files if they are mounted.
+ */
 export async function inspectRuntime(nriSocketPath: string): Promise<readonly RuntimeFinding[]> {
   let unreachable: RuntimeFacts['unreachable'];
   const [identity, processes] = await Promise.all([

@@ -15,7 +15,10 @@ export interface RuntimeConfiguration {
   readonly cgroupDriver: CgroupDriver | undefined;
   /** Whether NRI is enabled, so that plugins such as the agent can connect. */
   readonly nri: boolean | undefined;
-  /** What the user must change, if a setting other than the main NRI switch keeps plugins from connecting. */
+  /**
+   * The instruction for the user if NRI plugins cannot connect because of an option such as `disable_connections`. It
+   * is undefined if only the option that turns NRI on or off has to be changed.
+   */
   readonly nriRemedy: string | undefined;
   /** The path of the NRI socket, or undefined if the runtime uses the default path. */
   readonly nriSocket: string | undefined;
@@ -28,8 +31,8 @@ const CONTAINERD_CRI = ['io.containerd.cri.v1.runtime', 'io.containerd.grpc.v1.c
 const RUNC_TYPE = /^io\.containerd\.runc\.v\d$/;
 
 /**
- * Extracts the settings that matter to the agent from containerd's configuration, with the defaults of that containerd
- * version. Throws if a boolean setting has another type.
+ * Extracts the options that matter to the agent from containerd's configuration. An option that is not set gets the
+ * default of this containerd version. Throws if a boolean option has a value of another type.
  */
 export function parseContainerdConfiguration(
   file: TomlTable,
@@ -49,7 +52,10 @@ export function parseContainerdConfiguration(
   };
 }
 
-/** Returns what the user must change if a setting other than `disable` keeps NRI plugins from connecting. */
+/**
+ * Returns an instruction for the user if `disabled_plugins` or `disable_connections` in containerd's configuration
+ * keeps NRI plugins from connecting.
+ */
 function findContainerdNriRemedy(file: TomlTable, nri: TomlTable): string | undefined {
   const disabled = file.get('disabled_plugins');
   if (Array.isArray(disabled) && disabled.includes(CONTAINERD_NRI))
@@ -66,7 +72,8 @@ function readContainerdDefaultRuntime(
   const name = textAt(cri, 'default_runtime_name') ?? 'runc';
   const handler = tableAt(cri, 'runtimes', name);
   const type = textAt(handler, 'runtime_type') ?? 'io.containerd.runc.v2';
-  // Only the runc shim has the options `BinaryName` and `SystemdCgroup`. For another shim, use the shim's name.
+  // Only containerd's runc shim has the options `BinaryName` and `SystemdCgroup`. For any other shim, report the shim's
+  // name as the OCI runtime, such as `kata` for `io.containerd.kata.v2`, and leave the cgroup driver unknown.
   if (!RUNC_TYPE.test(type))
     return {
       ociRuntime: /^io\.containerd\.([\w-]+)\.v\d+$/.exec(type)?.[1] ?? name,
@@ -80,8 +87,8 @@ function readContainerdDefaultRuntime(
 }
 
 /**
- * Extracts the settings that matter to the agent from CRI-O's configuration, with the defaults of that CRI-O version.
- * Throws if a boolean setting has another type.
+ * Extracts the options that matter to the agent from CRI-O's configuration. An option that is not set gets the default
+ * of this CRI-O version. Throws if a boolean option has a value of another type.
  */
 export function parseCrioConfiguration(file: TomlTable, runtime: ContainerRuntime): RuntimeConfiguration {
   const settings = tableAt(file, 'crio', 'runtime');
@@ -103,7 +110,10 @@ export function parseCrioConfiguration(file: TomlTable, runtime: ContainerRuntim
   };
 }
 
-/** Returns whether NRI's default validator is on. A runtime version that has no validator ignores the setting. */
+/**
+ * Returns whether NRI's default validator is on, with which the runtime rejects containers whose required plugins are
+ * not connected. `flag` is the value in the configuration. It has no effect if the runtime's version has no validator.
+ */
 function validatorOf(flag: boolean | undefined, runtime: ContainerRuntime): boolean | undefined {
   return flag === true ? hasValidator(runtime) : false;
 }

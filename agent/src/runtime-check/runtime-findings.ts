@@ -106,7 +106,10 @@ function evaluateValidator(facts: RuntimeFacts): RuntimeFinding {
   };
 }
 
-/** Returns the end of a sentence of advice, such as " of /etc/containerd/config.toml, and restart containerd." */
+/**
+ * Returns the end of a sentence that tells the user to change the runtime's configuration. An example is " of
+ * /etc/containerd/config.toml, and restart containerd."
+ */
 function remedySuffix({ runtime, paths }: RuntimeFacts): string {
   const defaults: ConfigurationPaths =
     runtime.name === 'cri-o' ? DEFAULT_PATHS['cri-o'] : DEFAULT_PATHS.containerd;

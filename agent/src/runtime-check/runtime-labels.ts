@@ -15,8 +15,9 @@ export function createRuntimeLabels(find: () => Promise<RuntimeProcesses> = find
   const scan = async (): Promise<void> => {
     processes = await find();
   };
-  // The scan of /proc reads files of every process, so the first one is delayed until the runtime connects or the
-  // labels are read. The connection, which always triggers a scan, usually comes first, and then one scan is enough.
+  // Scanning /proc is expensive, because it reads files of every process. So the first scan does not start here, but
+  // when the agent connects to the runtime or when the labels are read. Every connection starts a scan anyway, so an
+  // earlier scan would usually be wasted.
   let scanning: Promise<void> | undefined;
   return {
     connected({ name, version }) {

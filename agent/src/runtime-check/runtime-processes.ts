@@ -61,8 +61,9 @@ async function readText(path: string): Promise<string> {
 }
 
 /**
- * Infers the cgroup driver from the cgroup path of a pod's process; kubelet and the runtime use the same driver. The
- * patterns are not anchored, because inside a cgroup namespace the path is relative to that namespace's root.
+ * Infers the cgroup driver from the cgroup path of a pod's process. The kubelet and the runtime use the same driver.
+ * The regular expressions match anywhere in the path, because the beginning of the path depends on the cgroup namespace
+ * from which it is read.
  */
 function driverOf(cgroup: string): CgroupDriver | undefined {
   if (/[/-]kubepods[\w-]*\.slice\//.test(cgroup)) return 'systemd';

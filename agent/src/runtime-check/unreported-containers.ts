@@ -8,8 +8,9 @@ const CRI_NAMESPACE = 'k8s.io';
 const CRI_ANNOTATION = '"io.kubernetes.cri.';
 
 /**
- * Describes the running containers that were not created through CRI, and that NRI therefore does not report. Finds them
- * by their monitor processes in the host's mount namespace. Returns undefined if there are none.
+ * Returns a message about the running containers that were not created through CRI, such as those of Docker. NRI does
+ * not report them, so the agent does not check them. They are found through their `containerd-shim` or `conmon`
+ * processes on the host. Returns undefined if there are no such containers.
  */
 export async function describeUnreportedContainers(proc = '/proc'): Promise<string | undefined> {
   const mountsOf = async (id: string) => await readlink(join(proc, id, 'ns/mnt')).catch(() => undefined);
@@ -30,8 +31,9 @@ export async function describeUnreportedContainers(proc = '/proc'): Promise<stri
 }
 
 /**
- * Returns which tool created a container, such as Docker or Podman, given the /proc directory of the container's
- * monitor process. Returns undefined for any other process, and for a container that was created through CRI.
+ * Returns which tool created a container, such as Docker or Podman. `directory` is the /proc directory of the
+ * container's `containerd-shim` or `conmon` process. Returns undefined for any other process, and for a container that
+ * was created through CRI.
  */
 async function readCreator(directory: string): Promise<string | undefined> {
   const read = async (name: string) => await readFile(join(directory, name), 'utf8').catch(() => '');
@@ -43,8 +45,9 @@ async function readCreator(directory: string): Promise<string | undefined> {
   if (namespace === undefined) return undefined;
   if (namespace.includes('moby')) return DOCKER;
   if (namespace === CRI_NAMESPACE) {
-    // `ctr` can create containers in Kubernetes' namespace too, so look for the CRI annotations in the container's
-    // configuration. The shim's working directory is the bundle that holds this configuration.
+    // This container is in the containerd namespace `k8s.io`, but `ctr` can create containers there too. Only a
+    // container that was created through CRI has CRI's annotations in its `config.json`, which is in the shim's working
+    // directory.
     const bundle = await read('cwd/config.json');
     if (bundle === '' || bundle.includes(CRI_ANNOTATION)) return undefined;
   }

@@ -1,7 +1,7 @@
-// Implements flow control for the violations and observations that the agent streams to the controller. The controller
-// gives the agent "credit": the number of reports that it may send. Without credit, entries wait in the log, where
-// repeats of a violation are merged. The first new violations of a quiet workload are "urgent" and need no credit, so
-// that they do not wait behind another workload's burst of violations.
+// Limits how fast the agent streams violations and learned execs to the controller. The controller gives the agent
+// "credit": the number of reports that it may send. Without credit, the data waits on the node, where repeats of a
+// violation are merged. If a workload has had no new violations for a while, its first few are "urgent" and need no
+// credit. They therefore do not wait behind another workload's burst of violations.
 
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
@@ -11,14 +11,17 @@ import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 const MAX_URGENT = 3;
 /** After this long without a new violation, a workload may again send `MAX_URGENT` violations without waiting. */
 const QUIET_MS = 30_000;
-/** The maximum number of workloads that are remembered. A forgotten workload counts as having no recent violations. */
+/**
+ * The maximum number of workloads for which the agent remembers their recent violations. If a workload is forgotten,
+ * its next violations are sent without waiting, as if they were its first.
+ */
 const MAX_WORKLOADS = 10_000;
 
 interface Workload {
   /**
-   * The workload's violations that are sent even if the controller has asked the agent to wait. They are identified by
-   * their key in the log. A sequence number would not do, because it changes if the violation repeats before it is
-   * sent.
+   * The workload's first few new violations, which are sent even if the controller has asked the agent to wait. The set
+   * holds their keys in the violation log. It cannot hold their sequence numbers, because a violation gets a new number
+   * each time that it repeats.
    */
   readonly urgent: Set<string>;
   /** The `performance.now()` time of the workload's latest new violation. */
@@ -32,34 +35,41 @@ export class EntryCredit {
   readonly #workloads = new Map<string, Workload>();
   #reports: number;
   /**
-   * The sequence number up to which the log has been searched for violations that must be sent without waiting.
-   * `#urgentSequence` is the sequence number of the last such violation.
+   * How far the agent has searched the violation log, as a sequence number. It searches for the first new violations of
+   * each workload, which are sent even if the controller has asked the agent to wait. `#urgentSequence` is the sequence
+   * number of the last such violation that it found.
    */
   #searchedSequence = 0;
   #urgentSequence = 0;
 
-  /** Starts with permission to send `reports` reports that contain violations or observations. */
+  /** `reports` is the number of reports with violations or learned execs that the agent may send at first. */
   constructor(log: ViolationLog, reports: number) {
     this.#log = log;
     this.#reports = reports;
   }
 
   /**
-   * Sets the number of reports that may still be sent. The number replaces the remaining one, and is not added to it.
+   * Sets how many more reports the controller allows the agent to send. The number replaces the previous allowance, and
+   * is not added to it.
    */
   grant(reports: number): void {
     this.#reports = reports;
   }
 
-  /** Uses up the permission for one report. Call this for each report that contains violations or observations. */
+  /**
+   * Subtracts one from the number of reports that the controller allows. Call this for each report that contains
+   * violations or learned execs.
+   */
   spend(): void {
     this.#reports = Math.max(0, this.#reports - 1);
   }
 
   /**
-   * Returns what the next report may include. If the controller allows no more reports, the result is `none`, unless
-   * one of the first new violations of a workload is waiting. That is sent anyway, together with all earlier
-   * violations, because the log is read in order.
+   * Returns what the next report to the controller may include.
+   * - `all`: violations and learned execs, because the controller allows another report.
+   * - `violations`: the controller allows no more reports, but one of a workload's first new violations is waiting. It
+   *   is sent anyway. All earlier violations go with it, because they are sent in order.
+   * - `none`: neither violations nor learned execs.
    * @param sentSequence the sequence number of the last violation that was sent
    */
   allows(sentSequence: number): 'all' | 'violations' | 'none' {

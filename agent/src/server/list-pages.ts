@@ -157,8 +157,9 @@ function boundedLabels(labels: ReadonlyMap<string, string>): ReadonlyMap<string,
 function toReportedContainer(container: BoundContainer, presentCgroupId: bigint): ReportedContainer {
   const { containerId, containerName, cgroupId, state, image, pid } = container;
   const { generation, mountNamespace, policyId } = container;
-  // A client such as the debugger compares `slot` with the `cgroups` map. A container whose cgroup is unknown has no
-  // entry in that map, because it is bound only by its mount namespace. So report 0, which means "no entry".
+  // `slot` is the value that the BPF map `cgroups` holds for this container, and the debugger compares the two. If the
+  // container's cgroup is unknown, the container is bound only by its mount namespace, and is not in that map. Report 0
+  // in that case, which means "no entry".
   const slot = cgroupId === 0n ? 0 : container.slot;
   return {
     id: containerId,

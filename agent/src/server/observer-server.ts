@@ -1,4 +1,4 @@
-// Implements the agent's gRPC API, which serves this node's state, violations and observations to the controller and
+// Implements the agent's gRPC API, which serves this node's state, violations and learned execs to the controller and
 // the debugger. `Acknowledge` is the only call that changes anything.
 
 import { digestWithRoles } from '@runtime-enforcer/api/policy/policy-digest';
@@ -24,7 +24,7 @@ export interface ObserverSources {
   /** Returns the state of each policy on this node, by `namespace/name`. */
   readonly policies: () => PolicyStates;
   readonly containers: () => Iterable<BoundContainer>;
-  /** Reads the bindings back from the kernel. It is undefined if the agent has no access to the BPF maps. */
+  /** Reads from the BPF maps how each container is bound. It is undefined if the agent has no access to those maps. */
   readonly kernel?: KernelReadings;
   readonly violations: ReadableLog<ReportedViolation>;
   readonly observations: ReadableLog<NodeObservation>;
@@ -98,8 +98,9 @@ export function createObserverService(
   };
   const withRoles = record(coverRoles);
   /**
-   * The policy states for older controllers. Their digests cover only a policy's rules, and not whether it is a
-   * namespace's default or applies to all pods. They are created when such a controller first connects.
+   * The states of the policies in the form that older controllers expect. In that form, a policy's hash covers only its
+   * rules, and not `binding.namespaceDefault` or `binding.allPods`. The variable is undefined until such a controller
+   * connects.
    */
   let withoutRoles: PolicyRevisions | undefined;
 

@@ -1,17 +1,17 @@
 // Converts the states of this node's policies into the form that the agent reports to the controller.
 //
-// A policy's digest normally covers only its rules. It does not show the policy's roles: whether it is the namespace's
-// default, or applies to all pods. For a client that sets `with_roles`, the digest covers the roles too
-// (`digestWithRoles`). Other clients, and `ListPoliciesStatus`, get the digest of the rules alone.
+// Each state has a "digest", a hash of the policy's rules. That hash does not show the policy's "roles": whether it
+// sets `binding.namespaceDefault` or `binding.allPods`. A client that sets `with_roles` gets a digest that covers the
+// roles too (`digestWithRoles`). Other clients, and `ListPoliciesStatus`, get the digest of the rules alone.
 //
 // The agent reports two features that show the controller how far it can trust these states:
-// - `roles`: the agent supports `with_roles`, and reports a change only after it has bound the running containers again
-//   (cluster/confirmed-policies.ts).
+// - `roles`: the agent supports `with_roles`, and reports a change of a policy only after it has bound the running
+//   containers again (cluster/confirmed-policies.ts).
 // - `owners`: the agent finds a pod's workload through owner references. If a policy has an exception for a custom
 //   workload kind, the controller counts only such agents as ready.
 //
-// While an agent cannot read a pod, it reports a digest of zeros for those policies of the pod's namespace that have
-// exceptions for workloads or images.
+// While an agent cannot read a pod from the API server, it cannot be sure which exceptions apply to that pod. It then
+// reports a digest of zeros for those policies of the pod's namespace that have exceptions for workloads or images.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ReportedPolicy } from '@runtime-enforcer/rpc/reported';

@@ -11,7 +11,8 @@ import { isSameState, toReportedPolicy } from './policy-report.ts';
 /** How many removed policies are remembered, for clients that have not yet been sent the removal. */
 const MAX_REMOVED = 10_000;
 /**
- * How long the removal of a policy is remembered. A client that missed a forgotten removal gets the whole list again.
+ * How long the agent remembers that a policy was removed. A client that has not been told of the removal by then gets
+ * the whole list of policies again.
  */
 const REMOVED_MS = 3_600_000;
 /**
@@ -40,7 +41,8 @@ export function createPolicyRevisions({
 }: { maxRemoved?: number; incarnation?: string } = {}): PolicyRevisions {
   const latest = new Map<string, Revision>();
   /**
-   * The changes, in the order of their sequence numbers. Outdated changes are dropped when they exceed half the array.
+   * The changes of the policies' states, in the order of their sequence numbers. A change is outdated when the same
+   * policy changes again. The outdated changes are deleted when they make up more than half of the array.
    */
   let log: Revision[] = [];
   /** The removals that are still remembered, oldest first, each with the `performance.now()` time of the removal. */
@@ -84,9 +86,9 @@ export function createPolicyRevisions({
       return true;
     },
     changedSince(cursor) {
-      // While a client pages through the whole list, `cursor.incarnation` has the form `ID@N`, where N is the sequence
-      // number at which the listing began. That client never received the policies that were removed before N, so it
-      // does not matter if those removals have been forgotten.
+      // While a client fetches the whole list of policies page by page, `cursor.incarnation` has the form `ID@N`. N is
+      // the sequence number at which it fetched the first page. The client has never seen a policy that was removed
+      // before N. So it need not start again if the agent has forgotten such a removal.
       const [cursorIncarnation, listedAt = '0'] = cursor.incarnation.split('@');
       const isOurs = cursorIncarnation === incarnation && cursor.sequence <= sequence;
       const hasAllRemovals = Math.max(cursor.sequence, Number(listedAt)) >= forgotten;
@@ -114,7 +116,7 @@ export function createPolicyRevisions({
   };
 }
 
-/** The index of the first revision with a higher sequence, by binary search. */
+/** Returns the index of the first element of `log` whose sequence number is higher than `sequence`. */
 function indexAfter(log: readonly Revision[], sequence: number): number {
   let [low, high] = [0, log.length];
   while (low < high) {

@@ -1,5 +1,6 @@
-// Summarizes the states of all policies on this node in one hash, plus a list of the policies that the hash does not
-// cover. A node then need not send thousands of states that the controller already expects.
+// Summarizes the states of all policies on this node in one hash, plus a list of the policies that the hash leaves out,
+// such as those that could not be loaded. If the controller expects the same hash, the node does not have to send the
+// states of thousands of policies.
 
 import { fillPage } from '@runtime-enforcer/rpc/page-size';
 import { policyBytesAtMost } from '@runtime-enforcer/rpc/policy-codec';
@@ -9,16 +10,20 @@ import { nextTurn } from '../base/event-loop.ts';
 import { PAGE_BYTES, type PolicyRevisions } from './policy-revisions.ts';
 
 /**
- * Returns a function that summarizes the current states of all policies as one hash, plus a list of the policies that
- * the hash does not cover, such as failed ones. The function returns undefined if that list exceeds one page, or if the
- * client is too old to understand the summary. It processes only the policies that changed since its previous call, and
- * its calls must not overlap.
+ * Returns a function that summarizes the states of this node's policies for the controller. The summary has one hash
+ * over most policies, and lists the others individually, such as those that could not be loaded. The function returns
+ * undefined if that list does not fit into one page, or if the client is too old to understand the summary.
+ *
+ * Each call processes only the policies that have changed since the previous call, so calls must not overlap.
  */
 export function createPolicySummarizer(
   revisions: PolicyRevisions,
   { salt, takesRevisions }: { readonly salt: string; readonly takesRevisions: boolean },
 ): () => Promise<PolicySummary | undefined> {
-  /** The hash of the policies that are loaded and ready. `unloaded` is the hash of those that no pod here needs. */
+  /**
+   * `loaded` is the hash of the policies that are in force on this node. `unloaded` is the hash of the policies that
+   * the agent has not loaded, because no pod on this node needs them.
+   */
   const loaded = createVersion();
   const unloaded = createVersion();
   const withoutRevision = new Map<string, ReportedPolicy>();
@@ -63,13 +68,18 @@ export function createPolicySummarizer(
   };
 }
 
-/** Creates a hash over a set of policies. It is the XOR of one value for each policy, so it can be updated cheaply. */
+/**
+ * Creates a hash over a set of policies, which is available as `version`. The hash is the XOR of one number for each
+ * policy, so a policy can be added or removed without going through the others.
+ */
 function createVersion() {
   const terms = new Map<string, bigint>();
   return {
     terms,
     version: 0n,
-    /** Adds a policy's value to the hash. If the policy already has a value, call `delete` first. */
+    /**
+     * Adds a policy to the hash. `term` is the hash of that one policy. If it was added before, call `delete` first.
+     */
     set(key: string, term: bigint): void {
       terms.set(key, term);
       this.version ^= term;

@@ -1,5 +1,6 @@
-// Implements the agent's side of the `Watch` call. The agent sends the client everything that has changed since the
-// client's cursors, one report at a time, and sends an empty report as a heartbeat.
+// Implements the agent's side of the gRPC call `Watch`. The client sends "cursors", which say how far it has read the
+// policy states, violations and learned execs. The agent then streams everything newer, one report at a time. While
+// nothing changes, it sends empty reports as a heartbeat.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -27,13 +28,14 @@ const HEARTBEAT_MS = 30_000;
 const DEBOUNCE_MS = 250;
 
 /**
- * If more policies than this have changed, the client gets one hash over all policies instead of a list of the changes.
- * Up to this number, the list costs no more, and works even if the client expects another hash.
+ * If more policies than this have changed, the agent sends the client one hash over all policies instead of listing the
+ * changes. For fewer changes the list is better: it is just as cheap, and it also works if the client expects a
+ * different hash.
  */
 const MAX_LISTED = 16;
 /**
- * After the stream has sent a summary of many changed policies, it pauses for this multiple of `DEBOUNCE_MS`, because
- * further changes tend to follow.
+ * When many policies have changed, the agent reports them as one hash. It then waits for this many times `DEBOUNCE_MS`
+ * before the next report, because more changes usually follow.
  */
 const DEBOUNCES_AFTER_SUMMARY = 4;
 
@@ -49,8 +51,8 @@ export interface WatchSources {
   /** Calls `listener` when the node or its policies may have changed. Returns a function that unsubscribes. */
   readonly onChange: (listener: () => void) => () => void;
   /**
-   * Calls `listener` with the number of further reports that the client allows in an acknowledgement. Returns a
-   * function that unsubscribes.
+   * Calls `listener` whenever the client says how many more reports the agent may send. The client does so in the
+   * `Acknowledge` call. Returns a function that unsubscribes.
    */
   readonly onCredit: (listener: (reports: number) => void) => () => void;
 }
@@ -61,9 +63,9 @@ export interface WatchTimings {
 }
 
 /**
- * Sends a client everything after its cursors, and then every further change, until `signal` is aborted. Only one
- * report is in flight at a time, so a slow client gets the latest state later instead of a backlog of reports. Rejects
- * if `send` rejects.
+ * Streams reports to a client until `signal` is aborted. It first sends everything that the client has not seen yet,
+ * and then each further change. Only one report is in flight at a time, so a slow client gets the latest state instead
+ * of a backlog of reports. Rejects if `send` rejects.
  */
 export async function streamReports(
   sources: WatchSources,
@@ -161,7 +163,10 @@ function logPages(sources: WatchSources, cursors: WatchCursors, credit?: EntryCr
   return pages;
 }
 
-/** The maximum number of log entries in one page. Such a page blocks the event loop for about a millisecond. */
+/**
+ * The maximum number of violations, and of learned programs, in one report. Building a page of this size blocks the
+ * event loop for about a millisecond.
+ */
 const MAX_ENTRIES = 64;
 
 /** The methods of a {@link CumulativeLog} that a reader needs. */
@@ -171,9 +176,10 @@ export type ReadableLog<T> = Pick<
 >;
 
 /**
- * Returns the next page of a log after `cursor`, or undefined if nothing is new. If the cursor belongs to another log,
- * the page starts from the beginning, has `resync` set, and is returned even if it is empty.
- * @param countOf returns the running total in an entry's value
+ * Returns the next page of violations or learned execs from `log`, or undefined if there is nothing new after `cursor`.
+ * The cursor can belong to another log, for example that of an earlier agent. The page then starts at the beginning of
+ * `log`, has `resync` set, and is returned even if it is empty.
+ * @param countOf returns how many execs an entry of the log has counted so far
  */
 function logPage<T>(
   log: ReadableLog<T>,
@@ -195,7 +201,8 @@ function logPage<T>(
 }
 
 /**
- * Acknowledges the entries of a log up to `cursor`. Returns false, and does nothing, if the cursor is for another log.
+ * Records that the client has received the violations or learned execs in `log` up to `cursor`. Returns false, and does
+ * nothing, if the cursor belongs to another log, for example that of an earlier agent.
  */
 export function acknowledge<T>(log: ReadableLog<T>, cursor: Cursor | undefined): boolean {
   if (cursor?.incarnation !== log.incarnation) return false;

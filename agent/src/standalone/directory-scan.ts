@@ -16,7 +16,7 @@ const MAX_DEBOUNCE_MS = 400;
 /** The number of files that are checked at the same time. */
 const PARALLEL = 16;
 const MAX_FILES = 20_000;
-/** The approximate amount of file content after which a scan returns, and leaves the other files to the next scan. */
+/** A scan stops when it has read about this many bytes of changed files. The next scan reads the remaining files. */
 const MAX_CHANGED_BYTES = 16 * 1024 * 1024;
 
 /** Matches the names of YAML files, except those with a leading dot, which editors and Kubernetes volumes create. */
@@ -63,7 +63,8 @@ export function createDirectoryScan(directory: string): DirectoryScan {
   const known = new Map<string, KnownFile>();
 
   /**
-   * Returns whether a file has been unchanged for long enough to be read, or has kept changing for too long to wait.
+   * Returns whether a changed file should be read now. Normally the file must first stay unchanged for `DEBOUNCE_MS`. A
+   * file that keeps changing is read anyway after `MAX_DEBOUNCE_MS`.
    */
   const mayRead = (entry: KnownFile, changedMsAgo: number): boolean => {
     const isChanging = changedMsAgo >= 0 && changedMsAgo < DEBOUNCE_MS;
@@ -91,8 +92,9 @@ export function createDirectoryScan(directory: string): DirectoryScan {
     if (!mayRead(entry, isNew && mayBeMoved ? 0 : changedMsAgo)) return 'changing';
     const read = await readBoundedFile(path);
     entry.changingSince = undefined;
-    // If the file changed only just now, it may change again without getting a new timestamp. Store no signature then,
-    // so that the next scan reads the file again.
+    // A scan skips a file whose `signature` of size and timestamps is unchanged. But a file that changed only just now
+    // may change again without getting a new timestamp. Store an empty signature for such a file, so that the next scan
+    // reads it again.
     entry.signature = changedMsAgo >= 0 && changedMsAgo < DEBOUNCE_MS ? '' : signature;
     if (!read.ok) return unreadable(file, entry, read.problem);
     entry.problem = '';
@@ -118,8 +120,8 @@ export function createDirectoryScan(directory: string): DirectoryScan {
           changes.push({ file, kind: 'removed' });
         }
       }
-      // While a known file is missing, a new file may be that file under another name. New files then wait as well, so
-      // that the removal and the addition are reported together.
+      // If a known file has just disappeared, it may have been renamed. Its removal is reported only after a delay, so
+      // delay new files too. The removal of the old name and the addition of the new name are then reported together.
       const mayBeMoved = changing;
       let changedBytes = 0;
       let start = 0;
@@ -136,7 +138,7 @@ export function createDirectoryScan(directory: string): DirectoryScan {
   };
 }
 
-/** Returns the change for a file that cannot be read, or `same` if this problem has already been reported. */
+/** Returns a `FileChange` that reports a file as unreadable, or `same` if this problem has already been reported. */
 function unreadable(file: string, entry: KnownFile, problem: string): FileChange | 'same' {
   entry.changingSince = undefined;
   if (entry.problem === problem) return 'same';

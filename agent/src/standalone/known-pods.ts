@@ -1,5 +1,5 @@
-// Keeps the labels of pods with a policy in `known-pods.json`. A restarted agent that cannot connect to the runtime
-// binds their containers from this file.
+// Saves the labels of the pods that have a policy in the file `known-pods.json`. If the agent restarts and cannot
+// connect to the runtime, it reads the labels from that file, so that it can still bind the pods' containers.
 
 import { join } from 'node:path';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';

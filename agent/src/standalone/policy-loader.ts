@@ -21,12 +21,13 @@ const MAX_LOGGED_ERRORS = 20;
 
 export interface PolicyLoader {
   /**
-   * Parses changed files and applies their policies. Before `start`, it only parses them. Errors are logged and
-   * counted.
+   * Parses the policy files that have changed, and puts their policies into force. If `start` has not been called yet,
+   * it only parses the files, and `start` applies them. Errors are logged and counted, and not thrown.
    */
   load(changes: readonly FileChange[]): Promise<void>;
   /**
-   * Applies the files that were parsed so far. Where a file is invalid, the saved last valid policies apply instead.
+   * Puts the policies into force that `load` has parsed so far. If a file is invalid, the agent uses the policies that
+   * it saved when that file was last valid.
    */
   start(): Promise<void>;
   rejectedFiles(): readonly RejectedFile[];

@@ -1,6 +1,7 @@
-// Decides which version of each policy in the policy directory is in force. A policy is updated only while exactly one
-// valid file defines it. Otherwise its last valid version stays in force. If there is no such version, the version in
-// the file whose name sorts first is used.
+// Decides which version of each policy in the policy directory is in force. Normally, exactly one valid file defines a
+// policy, and that version is used. If the file becomes invalid, or if several files define the policy, the last valid
+// version stays in force. If several files define a policy that has no earlier version, the file whose name sorts first
+// is used.
 
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -53,7 +54,10 @@ export function createPolicySet(): PolicySet {
   const inForce = new Map<string, WorkloadPolicy>();
   const restored = new Map<string, WorkloadPolicy>();
 
-  /** Records which policies a file defines now. Returns the `namespace/name` of those it defines or defined before. */
+  /**
+   * Records which policies a file defines now. Returns the `namespace/name` of every policy that may have changed: the
+   * policies that the file defined before, and those that it defines now.
+   */
   const define = ({ file, policies }: FilePolicies): readonly string[] => {
     const before = keysOfFile.get(file) ?? [];
     if (policies === undefined) {

@@ -88,7 +88,8 @@ async function becomeOwner(
     return await fit.own({ signal, onWait: (sentence) => log.warn({}, sentence) });
   } catch (error) {
     if (termination.aborted || !signal.aborted) throw error;
-    // The wait has timed out. Try once more without waiting, because that attempt's error names the other agent.
+    // The previous agent has not released the node's lock in time. Try once more to acquire the lock, without waiting.
+    // If that fails too, its error tells the user which agent holds the lock, whereas the timeout error does not.
     return await fit.ownNow().catch((cause: unknown) => {
       throw cause instanceof OwnerBusyError ? new CommandError(cause.message, { cause }) : cause;
     });
