@@ -64,8 +64,8 @@ function describeTextRecording(policy: KubeObject, records: readonly ViolationRe
   try {
     return formatParagraphs(adviseOnRecording(adviseNow(policyOf(policy), [], records), 'policy ack'));
   } catch (error) {
-    // The plugin cannot parse the policy, for example because a newer version wrote it. Omit the advice, so that the
-    // violations can still be acknowledged.
+    // The plugin cannot parse the policy, for example because a newer version wrote it. Print no note about recording
+    // arguments, instead of failing, so that the violations can still be acknowledged.
     if (error instanceof PluginError) return [];
     throw error;
   }

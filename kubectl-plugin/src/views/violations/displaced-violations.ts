@@ -36,9 +36,9 @@ export function describeDisplaced(policies: readonly ReportingPolicy[], nowMs = 
 }
 
 /**
- * Returns the warnings of {@link describeDisplaced} about full statuses, but only for policies with a violation in the
- * last week. A command that changes rules must call `describeDisplaced` itself, because a status may have dropped the
- * violation of a rare exec more than a week ago.
+ * Returns the warnings of {@link describeDisplaced}, which say that a policy's status had no room for more violations.
+ * Policies without a violation in the last week are skipped. A command that changes rules must not skip them, because
+ * the status may have dropped the violation of a rare exec long ago. Such a command calls `describeDisplaced` itself.
  */
 export function describeRecentlyDisplaced(
   policies: readonly ReportingPolicy[],

@@ -36,7 +36,7 @@ export async function describeGaps(
 
 /**
  * Returns a sentence for each pod in which an agent found the program at `path` already running. The agent did not see
- * who started it, so the sentence is returned whichever caller the user gave to `explain`.
+ * who started that program, so this function ignores the caller that the user has given to `explain`.
  */
 export function describeFoundRunning(exec: JudgedExec, path: string): string[] {
   const records = exec.policies

@@ -4,7 +4,10 @@ import type { Pod } from '../../base/kube-types.ts';
 import { describeCommittedLabel } from '../../cluster/git-managers.ts';
 import type { WorkloadObject } from './workload-pods.ts';
 
-/** The reason why a user must not simply let an operator add, change or remove the policy label. */
+/**
+ * The warning for a workload that a Kubernetes operator manages. It says why adding, changing or removing the policy
+ * label through that operator is dangerous.
+ */
 export const OPERATOR_LABEL_DANGER =
   'Some Kubernetes operators, such as CloudNativePG, also copy labels to pods that are already running. ' +
   'The API server refuses to change the policy label of a running pod, and the Kubernetes operator can then stop working, including its failover.';

@@ -52,9 +52,10 @@ export function hasUntilReady({ spec }: WorkloadPolicy): boolean {
 }
 
 /**
- * Returns the readiness of each workload that a policy for all pods only monitors. The cluster and the namespace can
- * both have such a policy. The result is then for the cluster's policy, unless only the namespace's policy has an
- * exception of `--ready-after` for the workload.
+ * Checks whether workloads are ready for protect mode. It covers each workload that is in monitor mode under the
+ * cluster policy, or under the namespace's policy with `allPods`. If both policies monitor a workload, the result for
+ * the cluster policy is returned. The exception is a workload that `--ready-after` keeps in monitor mode only in the
+ * namespace's policy.
  */
 export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): NamedReadiness[] {
   const { clusterWide, namespaceWide } = summarizePolicies(facts.policies);
@@ -127,8 +128,9 @@ function toListed(
   unread: readonly string[],
 ): ListedReadiness {
   const common = { observedSeconds: Math.floor(observedMs / 1_000), isWaiting: waiting.length > 0 };
-  // If some objects could not be read, they may hide an obstacle, so do not report the workload as ready. If the pods
-  // could not be read, the workload also seems never to have started, so name the unread objects as the cause instead.
+  // `unread` names the resources that the user could not read. Those objects may hold a reason against protect mode, so
+  // the workload must not be reported as ready. If the pods are unread, the workload also seems never to have started.
+  // In both cases, tell the user which resources were unreadable.
   const isDoubtful = verdict === 'ready' || (verdict === 'cannotBeJudged' && unread.includes('pods'));
   if (isDoubtful && unread.length > 0) {
     const reason = `no obstacle is known, but you cannot read ${unread.join(', ')}`;

@@ -84,9 +84,9 @@ export function listTraces(sources: Sources, allRecords: readonly ViolationRecor
     const workload = pods[0] === undefined ? parseWorkloadKey(key) : findWorkloadOf(pods[0], owners);
     const naming = namingOf(origins.of(workload, records));
     const hasSpec = specs.length > 0;
-    // Also take containers from the violations if no pod spec is known. Do the same if the workload has no pods and its
-    // name changes, as a Job's does: its exceptions must then name each image, and only the violations show the images
-    // of injected sidecars.
+    // The containers normally come from the pod specs. The violations are read too in two cases. The first is that no
+    // pod spec is known. The second is a workload without pods whose name changes, such as a Job. Its exceptions must
+    // name each image, and only the violations show the images of its injected sidecars.
     const needsRecords = !hasSpec || (pods.length === 0 && naming !== 'lasting');
     const containers = listContainers(specs, needsRecords ? records : []);
     traces.push({ key, workload, naming, object, pods, hasSpec, records, containers });
@@ -120,17 +120,15 @@ export function exceptionsOf(spec: WorkloadPolicySpec, { workload, containers }:
 
 /**
  * Returns whether a workload is known to be deleted. A custom resource never counts as deleted, because the plugin does
- * not list such objects. Nor does a Job or a Deployment that an operator generates, because it returns under another
- * name.
+ * not list such objects. A Job never counts either, because the next Job continues its work under another name. The
+ * same holds for a Deployment that an operator generates for each version.
  */
 export function isDeleted({ workload, naming, object, pods }: WorkloadTraces): boolean {
   if (object !== undefined || pods.length > 0 || isTruncatedName(workload.name)) return false;
   return naming === 'lasting' && WORKLOADS.some(({ kind }) => kind === workload.kind);
 }
 
-/**
- * Returns whether a workload has a changing name, as a Job does, and has all `wanted` containers with the same images.
- */
+/** Returns whether a workload has a changing name, as a Job does, and runs every container and image in `wanted`. */
 export function isOfFamily(
   { naming, containers }: WorkloadTraces,
   wanted: readonly ContainerImage[],
@@ -141,14 +139,15 @@ export function isOfFamily(
 }
 
 /**
- * Returns the workload, followed by the workloads that are the same one under another name. For a Job, those are the
- * other Jobs with the same images. For a Deployment that an operator generates for each version, they are the other
- * such Deployments with the same images. If only the workload's image is known, both kinds are included.
+ * Returns a workload, followed by the workloads that do the same work under other names. For a Job, these are the other
+ * Jobs with the same images. For a Deployment that an operator generates for each version, these are the other versions
+ * with the same images. If only an image is known and no name, both Jobs and such Deployments are returned.
  */
 export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[]): WorkloadTraces[] {
   const { workload, naming, object, pods, containers } = traces;
   if (naming === 'lasting' || containers.some(([, image]) => image === '')) return [traces];
-  // Injected sidecars appear only in pods. So unless both workloads have pods, compare only the template's containers.
+  // Injected sidecars appear only in pods, so a workload without pods would seem to lack them. Therefore all containers
+  // are compared only if both workloads have pods. Otherwise only the containers of the pod template are compared.
   const written = object === undefined ? containers : listContainers([object.template], []);
   const isRelative = (each: WorkloadTraces): boolean =>
     each !== traces &&

@@ -10,8 +10,8 @@ const OTHER_DEFAULTS = { maxSurge: 0, maxUnavailable: 1 };
 export interface RolloutProgress {
   readonly total: number;
   /**
-   * The number of new pods minus the number of old pods that still exist. It reaches `total` only when no old pod is
-   * left.
+   * The number of pods with the new template, minus the number of old pods that still exist. The subtraction keeps this
+   * number below `total` until the last old pod is gone.
    */
   readonly updated: number;
   readonly available: number;

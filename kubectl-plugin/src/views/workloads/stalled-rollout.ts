@@ -69,9 +69,8 @@ export function findStall(rollout: StalledRollout): Stall | undefined {
 }
 
 /**
- * Warns of the pods that keep a StatefulSet from applying a change of its policy label. Call it only for a workload that
- * `waitsForReadyPods`.
- *
+ * Warns about unready pods that keep a StatefulSet from replacing its pods after the policy label has changed. Call
+ * this function only if `waitsForReadyPods` is true for the workload.
  * @param policy the policy that the pod template names after the change
  */
 export function warnOfUnreadyPods(
@@ -91,8 +90,8 @@ export function warnOfUnreadyPods(
 
 /** Returns the API server's reason for refusing a new pod of the workload, such as an exceeded quota. */
 function findRefusedCreation({ object, pods, failedCreations }: StalledRollout): string | undefined {
-  // A Deployment reports a refused pod in its condition ReplicaFailure. StatefulSets and DaemonSets have no such
-  // condition, and report the refusal in Events.
+  // If the API server rejects a new pod, a Deployment reports that in its condition ReplicaFailure. StatefulSets and
+  // DaemonSets have no such condition, so their Events are read below.
   const condition = activeCondition(object, 'ReplicaFailure');
   if (condition?.reason === 'FailedCreate') return condition.message;
 

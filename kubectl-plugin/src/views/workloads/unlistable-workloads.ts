@@ -43,8 +43,9 @@ function findUnlistableWorkloads(policy: WorkloadPolicy, asked: ReadonlySet<Work
   for (const records of groupsOf(recordsOf(policy), callerKey)) {
     const wanted = records.filter((record) => asked.has(workloadOfViolation(record)));
     if (wanted.length === 0) continue;
-    // The full check with `findUnlistable` is slow, because it compiles every suggested rule. So run it only if this
-    // cheaper check finds a shell command that gets no rule.
+    // The full check, `findUnlistable`, is slow because it compiles every suggested rule. So first ask
+    // `suggestCommands`, which is cheaper. Only if it finds a shell command that no rule can allow do these violations
+    // get the full check.
     const seen = records
       .flatMap((record) => toShellCommand(record) ?? [])
       .map((each) => ({ ...each, count: 1 }));

@@ -35,7 +35,10 @@ export type Finding = { readonly exec: PlacedExec } & (
       readonly source: 'spec';
       readonly volume: string;
       readonly filling: InitFilling | undefined;
-      /** The path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`. */
+      /**
+       * A second path that the kernel may see for the same file, because a directory may be a symbolic link. For
+       * `/bin/id`, it is `/usr/bin/id`.
+       */
       readonly twin: ExecutablePath | undefined;
     }
   /** The pod spec runs something on the host, for example with nsenter, so the exact file is not known. */
@@ -61,10 +64,12 @@ interface Subject extends WorkloadPods {
 const ENDED: WorkloadPods = { pods: [], template: undefined, object: undefined };
 
 /**
- * Returns, for each workload, the files that it runs although the policy does not allow them. Each file of a container
- * is reported once: from the pod spec if possible, else from a violation, else from learning. A file whose violation
- * was acknowledged, or that is denied on purpose, is reported only if the pod spec starts it. Temporary exceptions are
+ * Returns, for each workload, the files that it runs although the policy does not allow them. Temporary exceptions are
  * ignored.
+ *
+ * Each file of a container is reported once. The preferred source is the pod spec, then a violation, then learning. A
+ * file is skipped if its violation was acknowledged, or if it is denied on purpose. But a file that the pod spec starts
+ * is always reported.
  */
 export function findFindings(
   sources: FindingSources,
@@ -100,8 +105,9 @@ export function findFindings(
 }
 
 /**
- * Returns what a workload's pod spec and proposal show that it runs: the files that violate the policy, and the shells
- * that it was seen to start. The caller must still check whether the policy allows those shells.
+ * Returns execs of a workload that are known from its pod spec and its proposal, rather than from violations. These are
+ * the files that the policy does not allow, and all shells that learning saw. The code that calls this function must
+ * still check whether the policy allows those shells.
  */
 export function findUnreported(
   sources: Pick<FindingSources, 'policy' | 'policies'>,
@@ -162,8 +168,8 @@ function findInSpec(
     if (fromVolumes.length === 0 && !usesHostFiles) continue;
     const { applied } = selectAmong({ container, labels: labelsOf(pod) }, policies);
     if (!applied.some((each) => each.policy === policy)) continue;
-    // The pod spec does not show which program starts a file. Check each file as if it were the container's first
-    // program, which rules on callers and arguments never deny, so that only the file itself decides.
+    // The pod spec does not show a file's caller. So check each file as if it were the container's first program. Rules
+    // on callers and arguments never deny a first program, so the result depends only on the file.
     const start = { ...placeOf(subject, pod, container), caller: FIRST_PROGRAM };
     for (const { path, loadedAs, mount } of fromVolumes) {
       const filling = findInitFilling(pod.spec, mount);
@@ -186,8 +192,8 @@ function findInSpec(
 }
 
 /**
- * Marks an exec's file as left by an init container, if the pod spec shows that an init container fills its volume. It
- * is used where no agent has reported who wrote the file.
+ * Marks an exec's file as written by an init container, if the pod spec shows that an init container fills the file's
+ * volume. This guess is for files whose writer no agent has reported.
  */
 function withFilling(exec: PlacedExec, filling: InitFilling | undefined): PlacedExec {
   return filling?.kind === 'left' ? { ...exec, initFile: 'Left' } : exec;

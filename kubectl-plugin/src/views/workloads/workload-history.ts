@@ -33,7 +33,10 @@ const UNREACHABLE_NODE: PodProblem = {
 
 interface HistorySources {
   readonly facts: WorkloadFacts;
-  /** The stored policy that has been monitoring with the rules in question: the policy itself, or its trial. */
+  /**
+   * The policy in the cluster whose violations show what the planned rules will deny. That is either the present
+   * version of the planned policy, or its trial.
+   */
   readonly witness: WorkloadPolicy | undefined;
   readonly proposal: WorkloadPolicyProposal | undefined;
 }
@@ -42,8 +45,8 @@ export function toHistory(traces: WorkloadTraces, sources: HistorySources): Work
   const { key, workload, object, pods, records } = traces;
   const owned = sources.facts.workloads.filter(({ owner }) => owner === key);
   let times = [object?.creationTimestamp];
-  // Without the workload's object, as for a custom resource, estimate its age from its pods, Jobs, violations and
-  // proposal.
+  // The workload's object may be unavailable, for example because it is a custom resource. Its creation time is then
+  // estimated from its pods, Jobs, violations and proposal.
   if (object === undefined) {
     times = [
       ...pods.map(({ metadata }) => metadata.creationTimestamp),
@@ -64,9 +67,7 @@ export function toHistory(traces: WorkloadTraces, sources: HistorySources): Work
   };
 }
 
-/**
- * Returns each container of a workload with its image and workload, which is the form that exceptions are matched to.
- */
+/** Returns the name, image and workload of each container. These three values decide which exceptions apply to it. */
 export function subjectsOf({ workload, containers }: WorkloadTraces) {
   return containers.map(([container, image]) => ({ container, image, workload }));
 }

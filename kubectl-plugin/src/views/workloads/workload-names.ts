@@ -154,7 +154,8 @@ async function listKinds({ client, namespace }: WorkloadPlace): Promise<readonly
 }
 
 /**
- * Returns whether a typed resource type means `kind`. It accepts singular and plural in any case, and ignores a group.
+ * Returns whether the resource type that a user typed, such as `rollouts.argoproj.io`, means `kind`, such as `Rollout`.
+ * It accepts the singular and the plural, and ignores letter case and the API group.
  */
 function isTypeOf(type: string, kind: string): boolean {
   const singular = kind.toLowerCase();

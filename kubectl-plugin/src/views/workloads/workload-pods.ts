@@ -210,7 +210,10 @@ export function parseWorkloadKey(key: WorkloadKey): WorkloadReference {
   return { kind: key.slice(0, slash), name: key.slice(slash + 1) };
 }
 
-/** Returns the known owners of a namespace's pods with their own controllers, for finding the workload of each pod. */
+/**
+ * Returns the known owners of a namespace's pods, each with the object that owns it in turn. Following this chain, for
+ * example from a ReplicaSet to its Deployment, leads to the workload of a pod.
+ */
 export function ownersIn({ workloads, owners = new Map() }: NamespaceWorkloads): PodOwners {
   const all = new Map<string, ReadOwner>(owners);
   for (const { key, owner, template } of workloads) {

@@ -58,10 +58,14 @@ const NOT_COPIED: EnforcementProblem = {
 export interface ReadinessQuestion {
   /** The policy for all pods, as it will be after the switch to protect mode. */
   readonly policy: WorkloadPolicy;
-  /** The stored policy whose violations show what `policy` will deny: its present version, or its trial. */
+  /**
+   * The policy in the cluster whose violations show what `policy` will deny. That is either the present version of
+   * `policy`, or its trial.
+   */
   readonly witness: WorkloadPolicy | undefined;
   /**
-   * If `witness` is the copy of a cluster policy, the time since which that cluster policy has had its rules, in ms.
+   * The time at which the cluster policy got its present rules, in milliseconds since 1970. It is used if `witness` is
+   * a copy of that cluster policy.
    */
   readonly rulesSinceMs?: number | undefined;
   /** Set if the rules change, and not only the mode. Workloads that are already protected are then checked too. */
@@ -76,9 +80,12 @@ export interface JudgedWorkload extends WorkloadTraces, Readiness<Finding> {
    * before printing.
    */
   readonly title: string;
-  /** The existing exceptions of `--ready-after` that keep the workload in monitor mode. */
+  /** The exceptions that `protect --ready-after` has already added to keep this workload in monitor mode. */
   readonly waiting: readonly PolicyException[];
-  /** The scopes of the exceptions that would keep the workload in monitor mode. Empty if the workload was deleted. */
+  /**
+   * The workload, image or container that each exception must name to keep this workload in monitor mode. The list is
+   * empty if the workload was deleted.
+   */
   readonly scopes: readonly ExceptionScope[];
   readonly rulesSinceMs: number;
 }
@@ -99,7 +106,10 @@ export function withoutUntilReady(policy: WorkloadPolicy): WorkloadPolicy {
   return { ...policy, spec: { ...policy.spec, exceptions: endUntilReady(policy.spec.exceptions ?? []) } };
 }
 
-/** Returns the readiness of each workload in which the changed policy would begin to deny, sorted by title. */
+/**
+ * Checks whether workloads are ready for protect mode, and returns the results sorted by `title`. A workload is checked
+ * only if `question.policy` would begin to deny execs in it.
+ */
 export function checkWorkloads(facts: WorkloadFacts, question: ReadinessQuestion): JudgedWorkload[] {
   return new NamespaceEvidence(facts, question).judgeAll();
 }
@@ -117,8 +127,8 @@ class NamespaceEvidence {
   readonly #question: ReadinessQuestion;
   readonly #change: ProtectionChange;
   /**
-   * The new spec, with its exceptions replaced by those that `--ready-after` has already added. It is used to look up
-   * which of those exceptions keep a workload in monitor mode.
+   * A copy of the planned spec whose only exceptions are those that `protect --ready-after` has already added. It is
+   * used to look up which of those exceptions keep a workload in monitor mode.
    */
   readonly #waiting: WorkloadPolicySpec;
   readonly #traces: readonly WorkloadTraces[];
@@ -126,7 +136,10 @@ class NamespaceEvidence {
   /** The violations that the namespace's other policies have reported in monitor mode, by workload. */
   readonly #otherRecords: ReadonlyMap<WorkloadKey, readonly ViolationRecord[]>;
   readonly #policiesAfter: readonly WorkloadPolicy[];
-  /** Whether the stored policy still allows more than the new rules, so its violations do not show all denials. */
+  /**
+   * Whether the policy that is now in the cluster allows more than the planned rules. Its violations then do not show
+   * every exec that the planned rules would deny.
+   */
   readonly #isWitnessBehind: boolean;
   /**
    * The workloads that no longer exist, but that the status still names in `lostEvidence`. Jobs and pods are left out.
@@ -143,8 +156,8 @@ class NamespaceEvidence {
     this.#facts = facts;
     this.#question = question;
     this.#change = {
-      // If `protect` converts a namespace's default policy into a policy for all pods, the stored version did not apply
-      // to all pods. The result is then treated as a new policy, with no previous spec.
+      // `protect` can convert a policy with `namespaceDefault` into one with `allPods`. The stored version then did not
+      // apply to all pods, so it cannot serve as the previous spec. The converted policy is treated as a new one.
       before: stored?.spec.binding.allPods === true ? stored.spec : undefined,
       after: policy.spec,
       rulesSinceMs: witness === undefined ? Infinity : Math.max(rulesSinceMs, rulesSinceOf(witness.metadata)),
@@ -185,7 +198,10 @@ class NamespaceEvidence {
     return judged.sort((one, other) => compareText(one.title, other.title));
   }
 
-  /** Returns the readiness of one workload, or undefined if the change does not make the policy deny more in it. */
+  /**
+   * Checks whether one workload is ready for protect mode. Returns undefined if the planned policy denies nothing new
+   * in that workload.
+   */
   #judge(traces: WorkloadTraces): JudgedWorkload | undefined {
     const { key, workload, object, pods, records, containers } = traces;
     const { policy, changesRules = false } = this.#question;
@@ -229,7 +245,8 @@ class NamespaceEvidence {
   }
 
   /**
-   * Returns all sidecars that were injected in this namespace. A workload without pods may get any of them next time.
+   * Returns all sidecars that were injected into pods of this namespace. If a workload has no pods now, its next pod
+   * may get any of these sidecars.
    */
   #listSidecars(): readonly ContainerImage[] {
     this.#sidecars ??= this.#traces.flatMap(listInjected);
@@ -237,9 +254,9 @@ class NamespaceEvidence {
   }
 
   /**
-   * Returns the workloads whose history also counts for this one, such as earlier Jobs with the same image. The status
-   * may also name deleted workloads whose violations were lost. Their images are unknown, so they are included if they
-   * are of the same kind. A workload whose name never changes has no relatives.
+   * Returns the workloads whose monitoring also counts for this workload, such as earlier Jobs with the same image. The
+   * result is empty for a workload whose name never changes. The policy's status may also name deleted workloads whose
+   * violations were lost. Their images are unknown, so all of those that have the same kind are included.
    */
   #listRelatives(traces: WorkloadTraces): WorkloadTraces[] {
     if (traces.naming === 'lasting') return [];
@@ -248,8 +265,9 @@ class NamespaceEvidence {
   }
 
   /**
-   * Returns whether an entry of `lostEvidence` also counts against an existing workload, for example one with the same
-   * container and image. The deleted workload that the entry is about then need not be listed on its own.
+   * Takes an entry of `lostEvidence`, which records lost violations of a deleted workload. Returns whether an existing
+   * workload is held responsible for that loss too, for example because it has the same container and image. If so, the
+   * deleted workload need not be listed.
    */
   #hasHeir(loss: LostScope): boolean {
     const absent = toAbsentTraces(loss);
@@ -282,8 +300,9 @@ class NamespaceEvidence {
 }
 
 /**
- * Returns whether a workload belongs in the result. One without an object or pods is kept only if something of it still
- * matters, such as a denied exec, an exception for monitor mode, or lost violations.
+ * Returns whether a workload is shown in the list of ready and unready workloads. A workload that has neither an object
+ * nor pods is shown only if it still matters. Examples are that the policy would deny one of its execs, that an
+ * exception keeps it in monitor mode, or that its violations were lost.
  */
 function isRelevant(judged: JudgedWorkload): boolean {
   const { naming, hasSpec, records, waiting, denied, observation, verdict } = judged;

@@ -82,8 +82,8 @@ export interface WorkloadDetails extends Pick<WorkloadPods, 'pods' | 'object'> {
   /** The policies that apply to the workload, and the unreadable policies that might apply to it. */
   readonly policies: readonly WorkloadPolicy[];
   /**
-   * The workload's own policy, which its pod template or else its pods name in their label. A namespace's default
-   * policy or a policy for all pods does not count.
+   * The policy that the workload names in the policy label of its pod template, or else of its pods. A policy with
+   * `namespaceDefault` or `allPods` does not count, because it applies without a label.
    */
   readonly own: WorkloadPolicy | undefined;
   /** The policy that was made for this workload, whether or not the workload is bound to it. */
@@ -92,7 +92,7 @@ export interface WorkloadDetails extends Pick<WorkloadPods, 'pods' | 'object'> {
   readonly ownUsers: readonly WorkloadKey[];
   /** The name of a policy that the workload's template or one of its pods names, but that does not exist. */
   readonly missingPolicy: string | undefined;
-  /** The policies of the namespace that apply to pods without a label: default policies and policies for all pods. */
+  /** The policies with `binding.namespaceDefault` or `binding.allPods`. They apply to pods that name no policy. */
   readonly implicit: readonly WorkloadPolicy[];
 }
 
@@ -224,7 +224,7 @@ class NamespaceIndex {
     return this.#proposals.has(key) ? 'learning' : 'none';
   }
 
-  /** Returns the policy of this name, unless it is a namespace's default policy or a policy for all pods. */
+  /** Returns the policy of this name, unless it has `binding.namespaceDefault` or `binding.allPods`. */
   #findExplicit(name: string | undefined): WorkloadPolicy | undefined {
     const policy = this.#policiesByName.get(name ?? '');
     return policy && !isImplicit(policy) ? policy : undefined;

@@ -36,7 +36,8 @@ export type { AdvisedExec };
 export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question {
   readonly exec: Exec;
   /**
-   * The workload or image that an exception would name. If it is undefined, a change goes into the policy's own rules.
+   * The workload or image for which an exception should be written to allow the exec. If this is undefined, no
+   * exception is written, and the policy's own rules are changed instead.
    */
   readonly scope: NarrowScope | undefined;
   readonly isAllowed: boolean;
@@ -51,13 +52,13 @@ export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question
    */
   readonly isFromApplicationShell: boolean;
   /**
-   * Why the exec is a violation, with the narrowest fix and its risks. Undefined if the exec is allowed, or if listing
-   * its path is enough.
+   * A message that says why the exec is a violation, how to allow it, and at what risk. It is undefined if the exec is
+   * allowed, or if adding its path to the allow-list is all that is needed.
    */
   readonly cause: string | undefined;
   /**
-   * Advice on how to change the application so that the policy can stay as it is. If no such advice is known, this is a
-   * warning about the suggested change of the policy, or undefined.
+   * A message on how to change the application so that the policy can stay as it is. If no such change is known, this
+   * field may instead hold a warning about the suggested change of the policy.
    */
   readonly hint: string | undefined;
   /**
@@ -68,7 +69,8 @@ export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question
 }
 
 /**
- * The advice for a shell command that no narrow rule can allow. The manual's page has the wider rules and their risks.
+ * The end of the message about a shell command that no narrow rule can allow. It points to the page of the manual that
+ * explains the wider rules and their risks.
  */
 export const LAST_RESORT_PAGE =
   'for other ways to allow it, see the manual: docs/reference/remedies.md#texts-that-no-entry-can-list';
@@ -151,8 +153,8 @@ function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, Suggested
 }
 
 /**
- * Converts an exec to a {@link ShellStart}. If the user only asks whether the exec would be allowed, its count is 0.
- * Had the exec really happened, a violation would count it already, and it must not be counted twice.
+ * Converts an exec to a {@link ShellStart}. An exec that the user only asks about, as with `explain`, gets the count 0.
+ * If it really happened, a violation counts it already, and it must not be counted twice.
  */
 function toStart(exec: AdvisedExec, own: readonly ViolationRecord[]): ShellStart {
   // Compare the execs as well as their IDs. The preview of `protect` also passes in violations of other policies, and
@@ -232,9 +234,9 @@ function answerForText(each: Case, entry: SuggestedEntry): CauseAndOptions {
   if (entry.lastResort === undefined || isBesideInjection) return found;
   if (entry.kind === 'unlistable' && !isDeniedToday(each))
     options.push(toOption('lastResort', entry.lastResort));
-  // The option `learnedShell` lets the caller run any shell command. It is suggested only if learning saw the shell,
-  // and the shell reads commands from its input or its command was not recorded. It is not suggested for commands that
-  // vary, are too long or were reported by a trial, because a vulnerability scanner may have sent those.
+  // The suggestion `learnedShell` lets the caller run any shell command. So make it only for a shell that learning saw,
+  // and only if that shell reads commands from its input or its command was not recorded. Do not make it for commands
+  // that vary, are too long or were reported by a trial, because a vulnerability scanner may have sent those.
   const readsInput = entry.kind === 'unlistable' && entry.cause === 'openShell';
   if (exec.isLearned === true && (readsInput || entry.kind === 'unrecorded'))
     options.push(toOption('learnedShell', entry.lastResort));
@@ -245,10 +247,12 @@ function answerForRecording({ policy, exec, rules }: Case): CauseAndOptions | un
   if (exec.arguments !== undefined || isEnabled(rules.executables, 'violationArguments')) return undefined;
   const cause =
     'the policy can allow this program only for specific commands, and the command is unknown because arguments are not recorded';
-  // In monitor mode, arguments are recorded for a week, so that the workload's weekly tasks are seen too.
+  // Choose for how long the arguments of violations are recorded. Monitor mode and trials get a week instead of a day,
+  // so that the workload's weekly tasks are seen too.
   let extent: Option['extent'] = isTrial(policy) || policy.spec.mode === 'monitor' ? '7d' : '24h';
-  // Recording is enabled for the whole cluster policy only if `violationArguments` is unset. An explicit `Omit` can
-  // come from an exception, which would overrule the cluster policy's rules.
+  // In monitor mode, suggest recording arguments in the whole cluster policy, but only if `violationArguments` is
+  // unset. If it is `Omit`, that value may come from an exception. Changing the cluster policy would then have no
+  // effect here.
   const isUnset = rules.executables?.violationArguments === undefined;
   if (extent === '7d' && isUnset && managerOf(policy) !== undefined && !isTrial(policy)) extent = 'cluster';
   const settings = { violationArguments: 'Record' } as const;
@@ -266,8 +270,8 @@ function answerForFile(each: Case, suspicion: Suspicion | undefined): CauseAndOp
   const settings = joinSettings(restriction ?? {}, remedy.kind === 'change' ? remedy.settings : {});
   const { arguments: _text, ...withoutText } = exec;
   const { caller = '' } = toCallFacts(exec);
-  // If the caller and the shell are both in `allowedInScripts`, the caller could run any shell command. Listing the
-  // shell there would be no narrow fix, so no option is suggested.
+  // Check whether the exec would pass with any arguments once the shell is in `allowedInScripts`. That happens if the
+  // caller is on that list too. Adding the shell would then let the caller run every shell command, so suggest nothing.
   const isProgram = caller.startsWith('/') && !isLauncher(caller);
   if (remedy.kind === 'allowed' && isProgram && passes(restricted, {}, withoutText)) {
     const why = `the policy cannot limit the shell commands of ${caller}, because that program is in allowedInScripts`;
@@ -280,7 +284,10 @@ function answerForFile(each: Case, suspicion: Suspicion | undefined): CauseAndOp
   return { cause: `${LISTS_ANY_TEXT}; ${describeChange(settings, [])}`, options };
 }
 
-/** Classifies the option that allows a file. If several kinds apply, the riskiest is returned. */
+/**
+ * Returns the kind of a suggested change that allows a file, such as `writtenFile`. The kind decides which plugin
+ * commands may print or apply the change. If several kinds fit, the riskiest is returned.
+ */
 function kindOfFile(
   { exec, rules, all }: Case,
   settings: Settings,

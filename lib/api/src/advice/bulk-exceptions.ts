@@ -27,8 +27,9 @@ export type { WorkloadEvidence };
 
 const PLACE = '--from-violations -A';
 /**
- * The reasons for not allowing a shell command that point to an attack or to an earlier denial. If the rules for a
- * container would be unsafe only with such commands included, the container's other commands are still allowed.
+ * The reasons for not allowing a shell command that point to an attack or to an earlier denial. Commands with these
+ * reasons may make a container's combined rules unsafe. If the rules are safe without them, the container's other
+ * commands are still allowed.
  */
 const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion', 'denied']);
 
@@ -69,8 +70,8 @@ export interface LeftEntry {
   /** The settings that would allow only this shell command, or undefined if no narrow rule exists. */
   readonly settings: Settings | undefined;
   /**
-   * Set if `settings` contain a value that looks like a token, whatever `cause` says. `alternative` is a rule with a
-   * placeholder instead of the token, if such a rule exists.
+   * Set if the rule in `settings` contains a value that looks like a token, even if `cause` names another problem.
+   * `alternative` is the same rule with a placeholder instead of the token, if such a rule is possible.
    */
   readonly token?: { readonly alternative: TokenSuggestion | undefined } | undefined;
 }
@@ -85,14 +86,14 @@ export interface BulkException {
   readonly policy: WorkloadPolicy;
   readonly container: string;
   readonly scope: NarrowScope | undefined;
-  /** The advice for every shell that the application started, including those without recorded arguments. */
+  /** The result of `advise` for every shell that the application started, even if its arguments were not recorded. */
   readonly steps: readonly Advice[];
   /** The shell commands that are allowed automatically. */
   readonly entries: readonly SuggestedEntry[];
   /** The settings of the exception, which allow `entries`. */
   readonly settings: Settings;
   readonly left: readonly LeftEntry[];
-  /** If a shell command was not allowed because its workload shows signs of an attack, this is the suspicious exec. */
+  /** The exec that looks like an attack on the workload, if a shell command was not allowed for that reason. */
   readonly intrusion: AdvisedExec | undefined;
 }
 
@@ -100,11 +101,13 @@ export interface BulkException {
  * Returns the exceptions that `policy allow --from-violations -A` writes in one namespace, and the shell commands that
  * it does not allow.
  *
- * The exceptions allow no file, no value that looks like a token, and nothing in a workload with a suspected attack. If
- * `ping a` was recorded, they do not allow an injection such as `ping a; id`, even if the status has since lost that
- * record. But they can allow an attacker's command that resembles no other, or that only adds an option to a lost
- * command.
- * @param execs the policy's active violations in which a shell was started
+ * The exceptions allow only shell commands, never files. They skip a command that seems to contain a token, and every
+ * command of a workload with a suspected attack. If `ping a` was recorded, they skip an injection such as `ping a; id`,
+ * even if the policy's status has since lost the record of `ping a`.
+ *
+ * An attacker's command can still be allowed in two cases: it resembles no other command, or it only adds an option to
+ * a command whose record was lost.
+ * @param execs the policy's unacknowledged violations in which a shell was started
  */
 export function findBulkExceptions(question: Question, execs: readonly AdvisedExec[]): BulkException[] {
   const known = listKnownExecs(question);
@@ -174,8 +177,9 @@ function findBulkException(
   const entries = written.map(({ entry }) => entry);
   const grant = { policy, container, scope, steps, entries, settings: joinAll(written), left, intrusion };
 
-  // For each shell command that is not allowed automatically, the plugin prints a `policy allow` command, and the user
-  // may run all of them. So check that the written and the printed rules are safe together, not only one by one.
+  // The container may have shell commands that are not allowed automatically. The plugin prints a `policy allow`
+  // command for each of those, and the user may run them all. So check that all these rules are safe in combination
+  // with the rules that are written now.
   const printed = left.filter(({ settings }) => settings !== undefined);
   if (written.length + printed.length === 0) return grant;
   const problem = findJointProblem(first, joinAll([...written, ...printed]));
@@ -188,7 +192,10 @@ function findBulkException(
   return { ...grant, left: withoutRefused };
 }
 
-/** Returns the settings that allow exactly the given shell commands, or undefined if one of them needs a wider rule. */
+/**
+ * Returns the rules that allow the shell commands of these violations and nothing more. Returns undefined if one of the
+ * commands can be allowed only by a wider rule.
+ */
 function findNarrowSettings(steps: readonly Advice[]): Settings | undefined {
   const options = steps.flatMap((step) => listPrinted(step.options, 'left out by -A').slice(0, 1));
   const listsCommand = ({ settings }: Option): boolean =>
@@ -205,8 +212,9 @@ function findToken(entry: SuggestedEntry, settings: Settings, { policy, exec }: 
 }
 
 /**
- * Returns the reason why a person should review a shell command although a narrow rule exists, if there is one.
- * @param covered all known execs of the containers that the exception would cover
+ * Checks a shell command for which a narrow rule exists. Returns the reason why a person should still review the
+ * command before it is allowed, or undefined if there is no such reason.
+ * @param covered all known execs of the containers to which the new exception would apply
  */
 function findDoubt(
   { starts }: SuggestedEntry,
@@ -238,8 +246,8 @@ function findJointProblem({ policy, exec, scope }: Advice, settings: Settings): 
   if (scope === undefined) return 'noScope';
   const before = { ...rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), mode: 'protect' } as const;
   const after = withSettings(before, settings);
-  // Only an entry that accepts any command can give the application a free shell here. Testing for such an entry first
-  // is much faster than `shellAccessOf`, which checks every known shell.
+  // The new rules can let the application run arbitrary shell commands only if one of them accepts any command. Test
+  // for such a rule first, because `shellAccessOf` checks every known shell and is much slower.
   if (after.executables === undefined || !hasOpenCommand(after.executables)) return undefined;
   if (shellAccessOf([after]) === 'allowed' && shellAccessOf([before]) !== 'allowed') return 'opensShell';
   return undefined;
@@ -259,8 +267,8 @@ function leaveOut(grant: BulkException, cause: LeftCause): BulkException {
 }
 
 /**
- * Removes the suggested settings from a shell command that is not allowed automatically, and records `cause` as the
- * reason. The reason `suspected` (a possible injection) is never replaced, because it matters more to the user.
+ * Withdraws the rule that was suggested for a shell command, and records `cause` as the reason. If the reason was
+ * already `suspected` (a possible injection), it stays, because it matters more to the user.
  */
 function withoutRule(left: LeftEntry, cause: LeftCause): LeftEntry {
   if (left.settings === undefined) return left;

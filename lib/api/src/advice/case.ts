@@ -23,9 +23,12 @@ export type AdvisedExec = SuspectedExec &
 
 /** What the proposals and pods of a namespace show about its workloads, in addition to the violations. */
 export interface WorkloadEvidence {
-  /** The execs from learning that matter here: the shells, and the files that the policy does not allow. */
+  /** The execs that learning saw, reduced to the starts of shells and of files that the policy does not allow. */
   readonly learned: readonly AdvisedExec[];
-  /** Whether only `kubectl exec` can enter the exec's container, because it has no exec probe or hook, for example. */
+  /**
+   * Whether every exec that enters this container from outside must come from `kubectl exec`. That is not so if the
+   * container has an exec probe or a hook, or shares its process namespace.
+   */
   readonly isEnteredOnlyBySessions: (exec: AdvisedExec) => boolean;
   /**
    * Returns the creation times of a workload's object, its pods and its proposals. Returns undefined if the object is
@@ -35,37 +38,45 @@ export interface WorkloadEvidence {
 }
 
 export interface Question {
-  /** The policy that would be changed. Its active violations show which shell commands and directories vary. */
+  /**
+   * The policy for which changes are suggested. Its unacknowledged violations are compared with each other, to find the
+   * parts of shell commands and paths that vary.
+   */
   readonly policy: WorkloadPolicy;
   /** All policies of the namespace. Their violations show which program started an exec. */
   readonly policies: readonly WorkloadPolicy[];
   /**
-   * Facts from the namespace's pods and proposals. If they are missing, only violations can reveal an attack, and only
-   * a violation's `matchedUsers` can show that the exec came from `kubectl exec`.
+   * Facts from the namespace's pods and proposals. Without them, attacks are looked for only among the violations. An
+   * exec is then attributed to `kubectl exec` only if its violation names a user in `matchedUsers`.
    */
   readonly workloads?: WorkloadEvidence;
   /**
-   * Set if the policy is close to its size limit. A shell command with a placeholder for a credential is normally
-   * suggested in extra variants, which match a credential that begins with a sign such as `-`. This flag omits them.
+   * Set if the policy is close to its size limit, so that fewer rules are suggested. Normally, a rule with a
+   * placeholder for a credential gets extra variants, which match a credential that begins with a sign such as `-`.
+   * With this flag, those variants are left out.
    */
   readonly omitsSignedEntries?: boolean;
   readonly nowMs: number;
 }
 
-/** An exec on which advice is wanted, together with the policy's rules for its container. */
+/** An exec for which `advise` suggests a fix, together with the rules that the policy has for its container. */
 export interface Case<Exec extends AdvisedExec = AdvisedExec> extends Question {
   readonly exec: Exec;
   readonly scope: NarrowScope | undefined;
   readonly rules: EffectiveRules;
   /**
-   * The settings that add a shell to `allowedInScripts`, if the exec started a shell that is not listed. Adding it to
-   * `allowed` instead would allow every shell command. `restricted` has the rules with these settings applied.
+   * The change that adds the exec's shell to `allowedInScripts`. It is set if the exec started a shell that the policy
+   * does not list. The list `allowed` is not used, because a shell in that list may run every command. The next field,
+   * `restricted`, holds the container's rules after this change.
    */
   readonly restriction: Settings | undefined;
   readonly restricted: EffectiveRules;
-  /** The settings that put the shell on the allow-list instead, if that would resolve the violation. */
+  /** The change that puts the exec's shell on the allow-list. It is set only if that would resolve the violation. */
   readonly listing: Settings | undefined;
-  /** The active violations of the policy. `all` has those of the whole namespace, including the acknowledged ones. */
+  /**
+   * The unacknowledged violations of this policy. The next field, `all`, holds the violations of every policy in the
+   * namespace, including the acknowledged ones.
+   */
   readonly own: readonly ViolationRecord[];
   readonly all: readonly ViolationRecord[];
 }

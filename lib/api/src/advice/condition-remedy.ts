@@ -11,8 +11,8 @@ import { toShellCommand } from '../policy/suggestions/command-structure.ts';
 type CountedViolation = RecordedExec & { readonly occurrences?: number };
 
 /**
- * Returns the changes that may allow an exec under rules on callers and arguments, from the narrowest to the widest.
- * None of them lets the application run arbitrary shell commands.
+ * Returns policy changes that may allow an exec in a container that restricts callers and arguments, for example with
+ * `shells: Deny`. The narrowest change comes first. No change lets the application run arbitrary shell commands.
  * @param listings the changes that put the file on the allow-list
  * @param similar the violations of the same container in the same workload
  */
@@ -34,12 +34,13 @@ export function conditionalCandidates(
   const restricted = isNew && belongsToScripts(exec, rules) ? toRestriction(pattern ?? path) : [];
   const withCommand = (others: readonly Settings[]) =>
     others.flatMap((each) => commands.map((command) => ({ ...each, ...command })));
-  // A shell or a wrapper that is not in `allowedInScripts` may not start the programs of that list. So the fix can also
-  // be to add the caller to the list.
+  // A shell or a wrapper may start the programs in `allowedInScripts` only if it is in that list itself. So if the
+  // caller is a shell or a wrapper, adding the caller to the list is another possible fix.
   const callers = isLauncher(caller) ? toRestriction(caller) : [];
   const candidates = [...commands, ...restricted];
-  // For a shell, a probe or a hook, also try adding the program to `allowedInScripts` and listing its exact command.
-  // Other programs of the application get varying arguments, so an exact command would not match the next time.
+  // If the program is a shell, or a probe or a hook started it, also try adding it to `allowedInScripts` and listing
+  // its exact command. Do not try that for other programs. The application passes varying arguments to them, so an
+  // exact command would not match the next time.
   if (isShell(path) || caller === RUNTIME) candidates.push(...withCommand(restricted));
   if (!isShell(path)) candidates.push(...listings, ...withCommand(listings));
   return [...candidates, ...callers];
@@ -48,7 +49,8 @@ export function conditionalCandidates(
 /**
  * Whether a program that is not listed yet can safely be added to `allowedInScripts`. The application must never be on
  * that list, because it could then start every program on it, including a shell. So only shells, wrappers and the
- * programs of probes or `kubectl exec` qualify. What an entrypoint script starts may be a renamed application.
+ * programs of probes or `kubectl exec` qualify. A new program that an entrypoint script starts does not qualify,
+ * because it may be the application under a new name.
  */
 function belongsToScripts(
   { executablePath: path, caller, origin }: RecordedExec,
@@ -62,7 +64,11 @@ function belongsToScripts(
   return !allowed.some((each) => nameOf(each) === nameOf(path));
 }
 
-/** Returns a warning if a script needs a program, and the suggested fix lets the application start that program too. */
+/**
+ * Returns a warning if the suggested fix allows more than is needed. That is the case if a program in
+ * `allowedInScripts` started the file, but the fix puts the file on the allow-list, where the application may start it
+ * too.
+ */
 export function describeUnrestricted(
   { caller = '', loadedAs }: RecordedExec,
   rules: Settings | undefined,
@@ -79,7 +85,10 @@ function toRestriction(text: string): { allowedInScripts: ListEntry[] }[] {
   return toMarked(text).map((entry) => ({ allowedInScripts: [entry] }));
 }
 
-/** Returns the settings that allow the exact command of an exec, or a clause that says why no rule can list it. */
+/**
+ * Returns the rule that allows the exact command of an exec. If no rule can list the command, returns a string that
+ * tells the user why.
+ */
 function listCommand(
   exec: RecordedExec,
   rules: Settings | undefined,
@@ -105,7 +114,8 @@ function listCommand(
     const command = isOfCaller && hasShellName(other.executablePath, 'restricted') && toShellCommand(other);
     return command ? { ...command, count: other.occurrences ?? 1 } : [];
   });
-  // Pass this exec's command with the count 0. If the exec really happened, a violation in `others` counts it already.
+  // Pass this exec's own command with the count 0, so that it is not counted twice. If the exec really happened,
+  // `others` already contains its violation.
   const answer = answerFor({ ...own, count: 0 }, others, rules);
   return answer.kind === 'listed' ? answer.settings : answer.why;
 }
@@ -135,8 +145,8 @@ export function describeCondition(
   const state = exec.callerChanged === true ? 'was changed in the container' : 'is not one of them';
   if (isDeniedShell(rules, exec.executablePath))
     return `only shells, wrappers and the programs in shellCallers may start this program, and ${name} ${state}`;
-  // Without the rules, it is unknown whether `allowedInScripts` or `shells: Deny` denied a shell, so the message must
-  // fit both.
+  // If the policy's rules are unknown, a shell may have been denied by `allowedInScripts` or by `shells: Deny`. In that
+  // case, use a message that is true for both.
   const isEither = rules === undefined && hasShellName(exec.executablePath, 'restricted');
   if (!isEither) return `only the programs in allowedInScripts may start this program, and ${name} ${state}`;
   const what = isShell(exec.executablePath) ? 'a shell' : 'a program that can start a shell';

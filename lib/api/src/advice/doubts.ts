@@ -23,7 +23,7 @@ type CoveredPlace = Pick<Case, 'exec' | 'scope' | 'all'>;
  */
 const knownAttacks = new WeakMap<Case['all'], readonly AdvisedExec[]>();
 
-/** Returns the reasons against allowing the shell command of an exec with the given settings. */
+/** Returns the reasons against a policy change (`settings`) that would allow the shell command of an exec. */
 export function findDoubtsOnCommand(each: Case, settings: Settings): Doubt[] {
   const doubts: Doubt[] = [];
   if (findCoveredAttack(each) !== undefined) doubts.push('intrusion');
@@ -31,7 +31,7 @@ export function findDoubtsOnCommand(each: Case, settings: Settings): Doubt[] {
   return doubts;
 }
 
-/** Returns the reasons against allowing the file of an exec with the given settings. */
+/** Returns the reasons against a policy change (`settings`) that would allow the file of an exec. */
 export function findDoubtsOnFile(each: Case, settings: Settings, suspicion: Suspicion | undefined): Doubt[] {
   const { exec, policies } = each;
   if (exec.isInSpec === true) return [];
@@ -77,8 +77,8 @@ export function isIntendedDenial({
 }
 
 /**
- * Whether the settings would allow an exec that protect mode has denied. That can be the exec in question, or another
- * one that a pattern or a placeholder also matches.
+ * Whether a policy change (`settings`) would allow an exec that protect mode has denied. The denied exec can be the one
+ * for which the change is suggested. It can also be another exec that the new pattern or placeholder matches.
  */
 function allowsDenied(each: Case, settings: Settings): boolean {
   const { exec, rules, all } = each;
@@ -88,8 +88,9 @@ function allowsDenied(each: Case, settings: Settings): boolean {
 }
 
 /**
- * Returns a suspected attack in one of the workloads that the exception for an exec would cover. An exception for an
- * image covers several workloads, and its entries come from the violations of all of them.
+ * Looks at the exception that would allow an exec, and returns a suspected attack in any workload to which that
+ * exception would apply. An exception for an image applies to several workloads. Its rules come from the violations of
+ * all of them, so an attack on one workload could get a command allowed for all.
  */
 export function findCoveredAttack(each: Question & CoveredPlace): AdvisedExec | undefined {
   const intrusions = knownAttacks.get(each.all) ?? findSuspectedAttacks(each);

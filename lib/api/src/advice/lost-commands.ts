@@ -18,9 +18,10 @@ type Subject = Pick<Case, 'policy' | 'policies' | 'workloads' | 'exec' | 'scope'
 const knownGaps = new WeakMap<WorkloadPolicy, EvidenceGaps>();
 
 /**
- * Whether the status or a node may have lost a shell command of the containers that an exception would cover. Such a
- * loss never expires, because a rare command may not have run again. A loss that is recorded for the whole namespace
- * does not affect a workload that was created later.
+ * Whether the record of a shell command may have been lost, on a node or from the policy's status. Only the containers
+ * to which a new exception would apply are considered. An old loss still counts, because a rare command may not have
+ * run again since. But a loss that is recorded for the whole namespace is ignored for a workload that was created
+ * later.
  * @param covered the known execs of those containers
  */
 export function hasLostCommands(subject: Subject, covered: readonly AdvisedExec[]): boolean {
@@ -60,16 +61,17 @@ function isOnlyCounted(exec: AdvisedExec): boolean {
 }
 
 /**
- * Whether the lost violations in an entry of `lostEvidence` may belong to the workload of an exec. When in doubt it
- * returns true. It matches more than {@link EvidenceGaps.of} does, because it knows less: a violation may not name its
- * image, and an exception for an image also covers workloads that do not exist yet.
+ * Whether an entry of `lostEvidence`, which records that violations were lost, may be about the workload of an exec.
+ * When in doubt, this function returns true. It returns true more often than {@link EvidenceGaps.of} for two reasons: a
+ * violation may not name its image, and an exception for an image also covers workloads that do not exist yet.
  */
 function mayConcern(loss: LostEvidence, exec: AdvisedExec, scope: NarrowScope | undefined): boolean {
   if (loss.workload === undefined) return loss.image === undefined || mayHaveImage(exec, loss.image);
   const workload = workloadOrPodOf(exec);
   if (scope?.workload === undefined) {
-    // The exception is for an image, so it also covers earlier Jobs or versions that had other names. `loss` names a
-    // workload but not its image. So assume a match if the kinds are equal, or if both kinds create one-off pods.
+    // The new exception would name an image, so it would also cover earlier Jobs or versions that had other names.
+    // `loss` names a workload, but not that workload's image. To be safe, assume that it had the same image if both
+    // workloads are of the same kind, or if both create one-off pods.
     const { kind } = fromExceptedWorkload(loss.workload);
     if (kind === workload.kind || (mayBeRun(kind) && mayBeRun(workload.kind))) return true;
   }

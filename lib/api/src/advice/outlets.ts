@@ -1,5 +1,6 @@
-// Lists, for each command and for the browser page, which kinds of suggested policy changes ("options") it may print or
-// apply. Recognizing an attacker is only a guess, so it is this table that keeps risky changes from being applied.
+// Lists which kinds of suggested policy changes ("options") each plugin command and the browser page may print or
+// apply. The plugin can only guess whether an exec is an attack. So safety does not rest on that guess: this table
+// limits where a risky kind of change can be applied at all.
 import type { Settings } from '../resources/rule-settings.ts';
 
 /**
@@ -42,13 +43,13 @@ export interface Option {
   readonly doubts?: readonly Doubt[];
   /** The settings that the change adds to the container's rules. */
   readonly settings: Settings;
-  /** The risks of the change, as clauses. They say what it allows beyond single files and shell commands. */
+  /** The risks of the change, each as part of a sentence. They say what it allows beyond single files and commands. */
   readonly costs: readonly string[];
   /** The command-line flag without which `--from-violations` does not apply this change. */
   readonly flag?: 'allow-drift' | 'foreign-root' | undefined;
   /**
-   * How long arguments are recorded, for the kind `record`. With `cluster`, the setting goes into the rules of the
-   * cluster policy, and stays until the user removes it.
+   * For a change of the kind `record`, how long the arguments of violations are recorded. The value `cluster` means
+   * that recording is turned on in the cluster policy itself, and stays on until the user turns it off.
    */
   readonly extent?: '24h' | '7d' | 'cluster';
 }
@@ -56,13 +57,17 @@ export interface Option {
 interface Row {
   readonly prints: readonly OptionKind[];
   readonly applies: readonly OptionKind[];
-  /** This command or page neither prints nor applies a change that has one of these objections, such as `intrusion`. */
+  /**
+   * The objections, such as a suspected attack, that keep this plugin command or page from printing or applying a
+   * suggested change.
+   */
   readonly withholds?: readonly Doubt[];
 }
 
 /**
- * The kinds of changes that each command or page may print and apply. `applies` is in order of preference.
- * `--from-violations` and `--allow-learned` may allow arbitrary shell commands, as they did in earlier releases.
+ * The kinds of suggested policy changes that each plugin command or page may print and apply. If several changes could
+ * be applied, the kind that comes first in `applies` wins. `--from-violations` and `--allow-learned` may apply a change
+ * that allows arbitrary shell commands, because they did so in earlier releases.
  */
 const OUTLETS = {
   explain: { prints: EXPLAINED, applies: [] },
@@ -77,12 +82,13 @@ const OUTLETS = {
   },
   '--from-violations -A': { prints: ['record'], applies: ['text'], withholds: ['intrusion', 'denied'] },
   /**
-   * The list of shell commands that `--from-violations -A` did not allow, each with a `policy allow` command for it.
+   * After `policy allow --from-violations -A`, the plugin lists the shell commands that it did not allow. It prints a
+   * `policy allow` command for each, so that the user can allow it after a review.
    */
   'left out by -A': { prints: ['text', 'textBesideInjection', 'injection'], applies: [] },
   /**
-   * The preview of `protect`. A team may paste all its suggested commands unread, so it prints no change against which
-   * there is an objection, such as a suspected attack.
+   * The preview that `protect` prints. A team may paste all the suggested commands without reading them. So the preview
+   * leaves out every change that has an objection against it, such as a suspected attack.
    */
   preview: {
     prints: ['record', 'program', 'writtenFile', 'flagged', 'text', 'unchecked'],
@@ -101,7 +107,7 @@ const OUTLETS = {
 
 export type Outlet = keyof typeof OUTLETS;
 
-/** Returns the suggested changes that the given command or page may print, the narrowest first. */
+/** Returns those suggested policy changes that the plugin command or page `place` may print, the narrowest first. */
 export function listPrinted(options: readonly Option[], place: Outlet): Option[] {
   const kinds: readonly OptionKind[] = OUTLETS[place].prints;
   return withoutDoubted(options, place).filter(({ kind }) => kinds.includes(kind));
@@ -114,8 +120,9 @@ export function findApplied(options: readonly Option[], place: Outlet): Option |
 }
 
 /**
- * Removes the suggested changes that the given command or page must not show because of an objection in their `doubts`,
- * such as a suspected attack on the workload.
+ * Removes the suggested policy changes that the plugin command or page `place` must not show. The field `doubts` of a
+ * change lists the objections to it, such as a suspected attack. Each command has its own list of objections that hide
+ * a change.
  */
 export function withoutDoubted(options: readonly Option[], place: Outlet): Option[] {
   const { withholds = [] }: Row = OUTLETS[place];

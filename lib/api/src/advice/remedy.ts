@@ -44,7 +44,7 @@ const PROGRAM_LISTS = ['allowed', 'allowedPatterns', 'allowedInScripts'] as cons
 
 interface KnownCause {
   readonly matches: (exec: RecordedExec) => boolean;
-  /** How to change the application so that the policy need not be changed, as a clause. */
+  /** Tells the user how to change the application so that the policy can stay as it is. It is part of a sentence. */
   readonly advice: string;
 }
 
@@ -105,9 +105,10 @@ export type WorkloadExec = RecordedExec & {
 };
 
 /**
- * Returns the narrowest change of a policy that allows a violation's exec the next time, even if the file then has a
- * new generated name.
- * @param others the policy's violations, which show the directories and the values in shell commands that vary
+ * Returns the narrowest change of a policy that allows a violation's exec in the future. If the file's name is
+ * generated, the change also allows its next name.
+ * @param others the policy's other violations. Comparing them shows which directories and which values in shell
+ * commands vary.
  */
 export function findRemedy(
   rules: EffectiveRules,
@@ -154,8 +155,8 @@ function candidates(
 ): Settings[] {
   const listings =
     current && hasConditions(current) ? conditionalCandidates(exec, current, plain, similar) : plain;
-  // If `libraries` is not set, it follows `drift`. Allowing drift would then also allow libraries, so the present value
-  // is written out.
+  // If `libraries` is not set, it takes the value of `drift`. So `drift: Allow` alone would also turn off the check of
+  // libraries. Add an explicit `libraries: Deny` to keep that check.
   const drift: Writable<Settings> = { drift: 'Allow' };
   if (current?.libraries === undefined && isEnabled(current, 'libraries')) drift.libraries = 'Deny';
   const path = listablePath(exec) ?? '';
@@ -164,8 +165,9 @@ function candidates(
   const exempt = (path.includes('*') ? [] : toMarked(pattern ?? path)).map((entry) => ({
     allowedDrift: [entry],
   }));
-  // A changed file that is already on the allow-list needs only an entry in `allowedDrift`, so try that alone first.
-  // But if the file's name is generated, its next name will not be on the allow-list, so it needs a pattern too.
+  // If a changed file is already on the allow-list, adding it to `allowedDrift` is enough, so try that alone first.
+  // Skip that attempt if the file's name is generated. The next name would not be on the allow-list, so such a file
+  // needs a pattern in `allowedPatterns` too.
   const exemptAlone = pattern === undefined ? exempt : [];
   return [
     ...initCandidates(exec, current, similar),
@@ -183,8 +185,8 @@ function candidates(
 }
 
 /**
- * Returns the changes that allow a file which an init container left on a volume. `initFiles` is preferred to listing
- * the path, which would also allow whatever another container writes there.
+ * Returns the policy changes that allow a file which an init container wrote to a volume. They use `initFiles: Allow`
+ * instead of listing the path, because a listed path would also allow a file that another container writes there.
  */
 function initCandidates(
   exec: RecordedExec,
@@ -239,8 +241,8 @@ function findFilePattern(
   current: ExecutableRules | undefined,
   others: readonly WorkloadExec[],
 ): PathPattern | undefined {
-  // A file of the image keeps its path. A path with `*` gets no pattern, or a tenant's file name would become a
-  // wildcard.
+  // A file of the image needs no pattern, because its path does not vary. A path that contains `*` gets no pattern
+  // either, because that character of a tenant's file name would become a wildcard.
   if (exec.fileState === 'Image' || path.includes('*')) return undefined;
   const isLibrary = exec.loadedAs === 'Library';
   const file = {
@@ -262,8 +264,8 @@ function findFilePattern(
 }
 
 /**
- * Returns the paths on writable volumes from the container's violations: those of libraries if the exec loaded a
- * library, and otherwise those of programs.
+ * Returns the paths of other violations in the same container whose files are on writable volumes. If `exec` loaded a
+ * library, only libraries are returned. Otherwise only programs are returned.
  */
 function findPathsOnVolumes(exec: WorkloadExec, others: readonly WorkloadExec[]): string[] {
   const isAlike = (other: WorkloadExec): boolean =>
@@ -325,9 +327,9 @@ export function describeRemedy(
   const advice = findHint(exec);
   if (Object.keys(settings).join() === 'allowed') return exec.initFile === undefined ? undefined : advice;
   const costs = [...describeCosts(settings), describeWritable(exec, settings) ?? []].flat();
-  // An unset `memoryFiles` takes the value of `libraries`, so `libraries: Allow` also allows memory files. Warn the
-  // user about that. Adding `memoryFiles: Deny` is no way out, because it would also deny executable shared memory,
-  // which the present rules allow.
+  // If `memoryFiles` is not set, it takes the value of `libraries`. So `libraries: Allow` also allows files that exist
+  // only in memory, and the user gets a warning about that. Adding `memoryFiles: Deny` to the fix could break the
+  // application, because that value also denies executable shared memory, which is allowed now.
   if (settings.libraries === 'Allow' && allowsSharedMappings(rules.executables))
     costs.push(SWITCHES.memoryFiles.opens);
   const condition = advice === undefined ? 'if that is intended' : `${advice}; otherwise`;

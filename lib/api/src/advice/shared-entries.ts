@@ -1,5 +1,6 @@
 // Finds the shell commands that one image needs in several namespaces, for example when each pull request gets its own
-// namespace. An exception for each namespace would miss the next one, so one for all namespaces is suggested.
+// namespace. Exceptions for the existing namespaces would not cover the next namespace. So the plugin suggests a single
+// exception that applies to the image in all namespaces.
 import { scopeKey } from '../policy/exceptions/until-ready.ts';
 import { repositoryOfRecord } from '../resources/pod-workload.ts';
 import { clusterException, type PolicyException } from '../resources/policy-exception.ts';
@@ -20,10 +21,11 @@ export interface SharedEntries {
 }
 
 /**
- * Returns the shell commands that one image needs in at least two namespaces, or that an exception already allows in
- * another namespace. An exception for a workload does not name an image, so workloads of the same name are assumed to
- * run the same image. The result is only shown as a suggestion, and never applied automatically.
- * @param steps the advice for violations of one cluster policy
+ * Returns the shell commands that are worth allowing for an image in all namespaces. A command qualifies if the image
+ * needs it in at least two namespaces, or if an exception already allows it in another namespace. An exception for a
+ * workload does not name an image, so workloads of the same name are assumed to run the same image. The result is only
+ * shown as a suggestion, and never applied automatically.
+ * @param steps the results of `advise` for violations of one cluster policy
  * @param exceptions the exceptions of that cluster policy
  */
 export function findSharedEntries(

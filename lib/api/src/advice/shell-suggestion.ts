@@ -18,10 +18,11 @@ import { PLACEHOLDER } from '../shell/placeholders.ts';
 import { hasShellName, isLauncher } from '../shell/known-programs.ts';
 
 /**
- * The reason why a group of shells has no recorded command.
+ * The reason why the command of some shells is unknown.
  * - `unrecorded`: no shell command of their caller was recorded.
- * - `recordedSince`: other commands are known. These shells ran before the recording, or a known command covers them.
- * - `notKept`: their commands were too long or too many, so they may match no suggested rule.
+ * - `recordedSince`: other commands of the caller are known. Either these shells ran before arguments were recorded, or
+ *   a known command already stands for them.
+ * - `notKept`: the commands were too long or too many to store, so the suggested rules may not allow them.
  */
 interface Textless {
   readonly kind: 'unrecorded' | 'recordedSince' | 'notKept';
@@ -29,7 +30,10 @@ interface Textless {
 
 export type SuggestedEntry = (Answer | Textless) & {
   readonly starts: readonly ShellStart[];
-  /** The suggested entry, or one of the shell commands if there is no entry. Undefined if none was recorded. */
+  /**
+   * The rule that is suggested for the policy, such as `gzip /data/{}`. If no rule is suggested, this is one of the
+   * recorded shell commands. It is undefined if no command was recorded.
+   */
   readonly text: string | undefined;
   readonly count: number;
   readonly firstSeen: string;
@@ -37,8 +41,8 @@ export type SuggestedEntry = (Answer | Textless) & {
   /** The programs that the shell command names, or that the shell was seen to start. */
   readonly programs: readonly string[];
   /**
-   * The settings that let the caller run any shell command, including an injected one. They are set only for the kinds
-   * `unlistable` and `unrecorded`.
+   * The policy change that lets the caller run any shell command, including an injected one. It is set only if no rule
+   * can list the command (`unlistable`), or if the command was not recorded (`unrecorded`).
    */
   readonly lastResort: Settings | undefined;
   /** Whether the same caller also ran a shell command that looks like an injection. */
@@ -52,9 +56,10 @@ const TOO_MANY: Answer = {
 };
 
 /**
- * Returns the suggested rules for the shells that were started in one container of one workload. A shell is considered
- * only if the rules deny it because of its caller, and an exception could allow it.
- * @param findAddition if a shell command looks like an injection into a command outside `starts`, says what it adds
+ * Suggests rules that allow the shell commands of one container in one workload. A shell is skipped unless the policy
+ * denies it because of its caller, and an exception could allow it.
+ * @param findAddition compares a shell command with known commands that are not in `starts`. If the command looks like
+ * an injection into one of those, the function returns a description of the injected part.
  */
 export function suggestShellRules(
   rules: EffectiveRules,
@@ -85,8 +90,8 @@ export function suggestShellRules(
       );
     }
 
-    // When a shell command is allowed, its violations are removed, so `seen` can be empty although commands were
-    // recorded. In that case the listed commands in the rules are the only sign of the recording.
+    // Find out whether shell commands have been recorded. `seen` alone does not show that, because allowing a shell
+    // command removes its violations. So it also counts if the rules record arguments and already list shell commands.
     const hasListed =
       isEnabled(rules.executables, 'violationArguments') && listedCommands(rules.executables).length > 0;
     const hasTexts = seen.length > 0 || hasListed;
@@ -98,8 +103,9 @@ export function suggestShellRules(
 }
 
 /**
- * Adds a warning to a suggested entry with a placeholder, unless the rules have `shells: Deny`. Without that setting, a
- * program in `allowedInScripts` that receives the placeholder's value may start a shell itself.
+ * Adds a warning to a suggested rule that contains a placeholder. The placeholder's value is passed to a program in
+ * `allowedInScripts`, and that program could start a shell itself. `shells: Deny` prevents that, so no warning is added
+ * if the rules have it.
  */
 function withReceiverCaveat({ executables }: EffectiveRules, answer: Answer): Answer {
   if (answer.kind !== 'listed' || !answer.text.includes(PLACEHOLDER) || isEnabled(executables, 'shells'))
@@ -121,7 +127,8 @@ function findLastResort(rules: EffectiveRules, exec: RecordedExec): Settings | u
   const { caller = '' } = exec;
   const callers = caller.includes('*') ? [] : toMarked(caller);
   const candidates: Settings[] = [...callers.map((each) => ({ shellCallers: [each] })), { shells: 'Allow' }];
-  // If the shell is in `allowedInScripts`, `shellCallers` is not enough: the caller must be on that list too.
+  // If the shell is in `allowedInScripts`, adding its caller to `shellCallers` is not enough. So also try adding the
+  // caller to both lists.
   if (exec.arguments !== undefined && !isLauncher(caller))
     candidates.push(...callers.map((each) => ({ allowedInScripts: [each], shellCallers: [each] })));
   return candidates.find((settings) => passes(rules, settings, exec));

@@ -31,7 +31,10 @@ export interface Suspicion {
    * - `startedBySuspect`: a `droppedProgram` or an `applicationShell` started the program.
    */
   readonly kind: 'injection' | 'droppedProgram' | 'applicationShell' | 'startedBySuspect';
-  /** A clause that explains the sign to the user. It can contain a tenant's paths and shell commands. */
+  /**
+   * Tells the user why the exec may be an attack, as part of a sentence. It can contain a tenant's paths and shell
+   * commands.
+   */
   readonly why: string;
 }
 
@@ -76,7 +79,10 @@ export function findSuspicion(
   };
 }
 
-/** If a shell command looks like an injection into another command of its caller, returns a clause on what it adds. */
+/**
+ * Checks whether a shell command looks like an injection into another command of the same caller, as `ping a; id` does
+ * for `ping a`. If so, returns a description of the injected part.
+ */
 export function findInjection(
   exec: WorkloadExec,
   all: readonly ViolationRecord[],
@@ -90,7 +96,10 @@ export function isStartedByApplicationShell(exec: SuspectedExec, all: readonly V
   return findAncestors(exec, all).some((each) => causeOf(each) === 'applicationShell');
 }
 
-/** Returns the shell commands of the exec's caller that look like injections, each with a clause on what it adds. */
+/**
+ * Returns the shell commands of the exec's caller that look like injections, such as `ping a; id` beside `ping a`. Each
+ * command is mapped to a description of the injected part.
+ */
 export function findInjections(
   exec: WorkloadExec,
   all: readonly ViolationRecord[],
@@ -99,7 +108,10 @@ export function findInjections(
   return findInjectionsAmong(findShellStarts(exec, all), rules);
 }
 
-/** Returns those of one caller's shell commands that look like injections, each with a clause on what it adds. */
+/**
+ * Compares the shell commands of one caller, and returns those that look like injections, such as `ping a; id` beside
+ * `ping a`. Each command is mapped to a description of the injected part.
+ */
 export function findInjectionsAmong(
   starts: readonly WorkloadExec[],
   rules: Settings | undefined,
@@ -121,8 +133,9 @@ function compareTexts(
   rules: Settings | undefined,
 ): ReadonlyMap<string, string> {
   const injected = new Map<string, string>();
-  // `suggestCommands` finds the injections, but is slow because it also builds rules. Skip it if no command extends
-  // another one and the policy lists no commands, because then nothing can be an injection.
+  // An injection extends another command, as `ping a; id` extends `ping a`. So there is none if no recorded command
+  // extends another, and the policy lists no commands either. Return early in that case, because `suggestCommands`,
+  // which finds the injections, is slow.
   const structures = seen.map(structureOf);
   const hasAddition = structures.some((one) =>
     structures.some((base) => findAddedPart(one, base) !== undefined),
@@ -136,7 +149,8 @@ function compareTexts(
 }
 
 /**
- * Returns the shells that the exec's caller started in the same container of the workload, including the exec itself.
+ * Returns the execs in which this exec's caller started a shell, in the same container of the same workload. The given
+ * exec is included if it is a shell.
  */
 function findShellStarts(exec: WorkloadExec, all: readonly ViolationRecord[]): WorkloadExec[] {
   const others = all.filter((each) => each.caller === exec.caller && isOfSameContainer(each, exec));
@@ -144,8 +158,8 @@ function findShellStarts(exec: WorkloadExec, all: readonly ViolationRecord[]): W
 }
 
 /**
- * Whether an injection started the program: the shell's command looks like an injection and names the program, and none
- * of the caller's usual commands names it.
+ * Whether the injected part of a shell command started this program, as `ping a; id` starts `id`. That is assumed if
+ * the command looks like an injection and names the program, while the caller's usual commands do not name it.
  */
 function isAddedBy(
   { executablePath }: SuspectedExec,
@@ -165,7 +179,7 @@ function isAddedBy(
   return injected.has(text) && !texts.some((each) => !injected.has(each) && namesIt(each));
 }
 
-/** Returns the violations in the same container that may have started the exec, directly or through each other. */
+/** Returns the violations in the same container whose programs may be this exec's parent, grandparent and so on. */
 function findAncestors(exec: SuspectedExec, all: readonly ViolationRecord[]): ViolationRecord[] {
   const { podName, containerName, firstObservedTimestamp = '', lastObservedTimestamp = '' } = exec;
   const [firstMs, lastMs] = [Date.parse(firstObservedTimestamp), Date.parse(lastObservedTimestamp)];

@@ -27,8 +27,8 @@ export function suggestWithoutTokens(
     .toSorted((one, other) => other.length - one.length)
     .join('|')
     .replaceAll('+', String.raw`\+`)})`;
-  // A value can be longer than the token that was found. It includes the dot-separated parts of a JWT, the padding of
-  // Base64, and adjacent parts that look like words, unless those begin an option.
+  // The token that was found may be only a part of the secret value. So extend the match to the other dot-separated
+  // parts of a JWT, to Base64 padding, and to adjacent word characters. An option such as `--key` is not included.
   const part = String.raw`(?:(?<![\w+-])\w[\w+-]*)?${anyToken}[\w+-]*`;
   const value = new RegExp(String.raw`${part}(?:\.${part})*={0,2}`, 'g');
   const redact = (argument: string): string =>

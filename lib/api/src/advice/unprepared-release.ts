@@ -37,14 +37,18 @@ export interface WorkloadHistory {
 }
 
 /**
- * Returns the workload of a denied shell, if two steps would repair it: switching it to monitor mode for a while in
- * this one policy, and then running `policy allow --from-violations -A`. Returns undefined if any policy shows signs of
- * an attack on the workload. An injected shell command goes unnoticed here if its arguments were not recorded.
+ * Takes the violation of a denied shell, and returns its workload if the following repair would work. First the user
+ * switches the workload to monitor mode for a while, in this policy only. Then the user runs `policy allow
+ * --from-violations -A`.
+ *
+ * Returns undefined if any policy shows signs of an attack on the workload. An injected shell command is not noticed
+ * here if its arguments were not recorded.
  */
 export function findBlockedWorkload(advice: Advice<ViolationRecord>): BlockedWorkload | undefined {
   const { policy, policies, exec, scope, options, nowMs } = advice;
   if (!isDeniedShellStart(exec) || !options.some(({ kind }) => kind === 'record')) return undefined;
-  // `policy allow --from-violations -A` works only for a cluster policy, and temporary monitor mode needs a workload.
+  // The suggested repair is temporary monitor mode, followed by `policy allow --from-violations -A`. The first needs a
+  // workload that an exception can name, and the second works only for a cluster policy.
   if (managerOf(policy) === undefined || isTrial(policy) || scope?.workload === undefined) return undefined;
   if (rulesForRecord(policy.spec, exec, nowMs).mode !== 'protect') return undefined;
 
@@ -60,9 +64,10 @@ export function findBlockedWorkload(advice: Advice<ViolationRecord>): BlockedWor
 }
 
 /**
- * Whether the denials of a workload began with a new version: the first denial came within an hour after the workload
- * or one of its revisions was created, and no older pod has a denial. Acknowledged denials count too, unless they ended
- * over an hour before the active ones began. Only times are compared, so this does not prove the cause.
+ * Whether the denials in a workload began with a new version of that workload. Two things must hold. The first denial
+ * came within an hour after the workload or one of its revisions was created, and no pod from before then has a denial.
+ * Acknowledged denials count too, unless they ended over an hour before the first unacknowledged denial. This function
+ * compares only times, so it does not prove that the new version is the cause.
  */
 export function beganWithRelease(
   { active, acknowledged }: BlockedWorkload,
@@ -107,9 +112,10 @@ export function findLeftStarts({ policy, container, scope }: AllowedScope): Viol
 }
 
 /**
- * Whether a workload shows any sign of an attack that speaks against temporary monitor mode. Monitor mode lets every
- * file run, so this is stricter than `isSuspectedAttack`. It also counts an active violation whose file is a library
- * that the container may have written, is listed in `denied`, or is from outside the container.
+ * Whether a workload shows a sign of an attack, in which case temporary monitor mode must not be suggested. Monitor
+ * mode lets every file run, so this function counts more signs than `isSuspectedAttack`. It also counts unacknowledged
+ * violations for a library that the container may have written, for a file in `denied`, and for a file from outside the
+ * container.
  */
 function hasSignOfAttack(advice: Advice, scope: NarrowScope): boolean {
   const isSuspect = (record: ViolationRecord): boolean =>

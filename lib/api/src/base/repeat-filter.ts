@@ -9,16 +9,18 @@ export class RepeatFilter {
   readonly #maxKeys: number;
   readonly #written = new Map<string, { readonly atMs: number; readonly detail: string; repeats: number }>();
 
-  /** While `maxKeys` different keys are within their interval, lines with any further key are suppressed. */
+  /** At most `maxKeys` keys are tracked at once. While that many are tracked, a line with a new key is suppressed. */
   constructor({ intervalMs = Infinity, maxKeys = Infinity }) {
     this.#intervalMs = intervalMs;
     this.#maxKeys = maxKeys;
   }
 
   /**
-   * Returns undefined if a log line must be suppressed. Otherwise returns how many lines with this key were suppressed
-   * since the last written one. That count is lost if the interval ends and a line with another key is written first.
-   * @param detail if it differs from that of the last written line, as for a new error, the line is written at once
+   * Decides whether a log line is written. Returns undefined if the line must be suppressed. Otherwise returns how many
+   * lines with this key were suppressed since the last written one. That count is forgotten if the key's interval has
+   * ended and a line with another key is written first.
+   * @param detail a value such as the error's message. If it has changed since the last written line, this line is
+   * written at once.
    */
   admit(key: string, nowMs: number, detail = ''): { readonly repeats: number } | undefined {
     const last = this.#written.get(key);
@@ -32,7 +34,7 @@ export class RepeatFilter {
     return { repeats: last?.repeats ?? 0 };
   }
 
-  /** Ends the interval of a key, and returns the number of repeats that were suppressed in it. */
+  /** Forgets a key, so that its next log line is written. Returns how many of its lines were suppressed. */
   forget(key: string): number {
     const repeats = this.#written.get(key)?.repeats ?? 0;
     this.#written.delete(key);

@@ -60,9 +60,10 @@ export class ContainerCredentials implements KnownValues {
   }
 
   /**
-   * Returns the value that `redactArguments` takes as `known`. That is undefined if the container has no credential,
-   * and `unknown` if it has too many.
-   * Like `findIn`, this method first finishes the search without a pause. To avoid blocking, call `searchNext` until
+   * Returns the credentials to pass to `redactArguments` as its option `known`. The result is undefined if the
+   * container has no credential, and the string `unknown` if it has too many.
+   *
+   * This method blocks until all environment variables have been searched. To avoid that, first call `searchNext` until
    * `isSearched` is true.
    */
   toKnown(): KnownValues | 'unknown' | undefined {

@@ -34,16 +34,22 @@ interface Range {
 }
 
 export class CredentialCandidates {
-  /** The bytes to copy. Adjacent variables share a range, because one large copy is much faster than thousands. */
+  /**
+   * The parts of the runtime's message that hold the kept environment variables. Adjacent variables share one range,
+   * because one large copy is much faster than thousands of small copies.
+   */
   readonly #ranges: Range[] = [];
-  /** Two numbers for each kept variable: the bytes to skip before it in the copy, and its length. */
+  /**
+   * Two numbers for each kept environment variable, which locate it in the copied bytes. The first is the gap after the
+   * previous variable, and the second is the variable's length.
+   */
   readonly #sizes: number[] = [];
   #keptBytes = 0;
   #variableCount = 0;
 
   /**
-   * Considers the variable `NAME=VALUE` that lies between `start` and `end`. The bytes are not copied until
-   * `toCredentials` is called.
+   * Takes one environment variable, `NAME=VALUE`, which lies between `start` and `end`, and keeps it if it could hold a
+   * credential. The bytes are not copied until `toCredentials` is called.
    */
   add(bytes: Uint8Array, start: number, end: number): void {
     this.#variableCount++;

@@ -125,8 +125,8 @@ export function mayHoldCredential(text: string): boolean {
 }
 
 /**
- * Returns, for each word of a command, the parts that its neighbours reveal as a credential, such as a password after
- * `--password`.
+ * Finds the credentials that are recognized by a neighbouring word, such as the password after `--password`. Returns
+ * one list for each word of the command, with the ranges of that word that hold a credential.
  */
 export function findInCommand(words: readonly string[], piped: PipedText | undefined): Span[][] {
   const clients = findClients(words);

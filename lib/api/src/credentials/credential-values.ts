@@ -41,8 +41,8 @@ export function isCredentialValue(value: string): boolean {
 }
 
 /**
- * Returns the end of a value that must be redacted, or an empty string. That is the whole value of a secret, but only
- * what follows the host in the URL of a webhook.
+ * Returns the part of a value that must be redacted, or an empty string if there is none. For a password or a token,
+ * that is the whole value. For the URL of a webhook, it is only the part after the host.
  */
 export function secretPartOf(value: string, kind: CredentialKind | undefined): string {
   if (kind === undefined || !isCredentialValue(value)) return '';

@@ -1,4 +1,5 @@
-// Finds the commands in a policy that contain a credential in a known position, or a value that looks like a token.
+// Finds credentials in the commands that a policy lists. A credential is recognized by its position, such as after
+// `--password`, or because it looks like a random token.
 import { isObject } from '../schema/validators.ts';
 import { WIDE_PLACEHOLDER } from '../shell/placeholders.ts';
 import { hasMark } from '../shell/redaction-mark.ts';

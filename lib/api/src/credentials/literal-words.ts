@@ -1,7 +1,9 @@
-// Splits a shell command into words, and records where each literal character of a word stands in the command. Only
-// those characters may be redacted. The input comes from a tenant and may be truncated, so any string is accepted.
-// Shells differ in a few constructs, such as here-documents, and this reader does not follow all of them. After such a
-// construct it ignores quotes, so that a command which a shell would run cannot be hidden as a quoted credential.
+// Splits a shell command into words, and records the position of each literal character. Redaction may replace only
+// those characters. The input comes from a tenant and may be truncated, so any string is accepted.
+//
+// Shells differ in a few constructs, such as here-documents, and this parser does not understand all of them. After
+// such a construct, it ignores quotes. Otherwise it could mistake a command for a quoted credential, and redaction
+// would hide a command that the shell really runs.
 import type { Quoting } from '../shell/placeholders.ts';
 
 /** The character that replaces an expansion, such as `$HOME` or `$(date)`, in the `text` of a word. */
@@ -163,7 +165,8 @@ class WordReader {
     const next = this.#text.charAt(this.#at + 1);
     if (next === '(') this.#openLevel(')', 2);
     else if (this.#level.quoting === 'none' && (next === "'" || next === '"')) this.#addExpansion(1);
-    // A shell removes a backslash and line break before it reads what follows `$`, so this may begin a substitution.
+    // The `$` is followed by a backslash and a line break. A shell removes those two, so a `(` after them would begin a
+    // substitution. This parser does not follow that, and reads the rest as if quotes had no effect.
     else if (this.#text.startsWith('\\\n', this.#at + 1)) this.#readUnprotected(this.#text.length);
     else this.#addLiteral(1);
   }
@@ -205,8 +208,8 @@ class WordReader {
 
   #readSeparator(character: string): void {
     const level = this.#level;
-    // After `|&`, or a line break that follows `|`, the command that reads the pipe is still to come, so no new command
-    // begins here.
+    // In `a |& b`, the `&` is part of the pipe. A line break directly after `|` does not end the pipeline either. In
+    // both cases the command that reads the pipe has no words yet, so keep waiting for it instead of beginning another.
     if (level.list.isCommand && level.list.words.length === 0 && /[&\n]/.test(character)) return;
     const next = this.#addList({ isCommand: true, receiver: level.list.receiver });
     if (character === '|' && this.#text.charAt(this.#at + 1) !== '|') {

@@ -48,15 +48,16 @@ const CLIENTS: readonly Client[] = [
 export const CLIENT_NAMES = CLIENTS.map(({ name }) => name.source.slice(1, -1)).join('|');
 const ANY_CLIENT = new RegExp(`^(?:${CLIENT_NAMES})$`);
 /**
- * Matches ssh and related programs. Their `-p` is never a password, even after `sshpass`, and their first operand is a
- * host, which may be named like a client.
+ * Matches ssh and related programs. Their option `-p` is never a password, even in `sshpass ssh -p 22`. Their first
+ * operand is a host, which must not be mistaken for a client program if it has a name such as `mysql`.
  */
 const REMOTE_SHELL = /^(?:autossh|rsync|scp|sftp|ssh|ssh-copy-id)$/;
 const HOST_OR_USER_OPTION = /^(?:-[dhHuU]|--host)$/;
 
 /**
- * Returns, for each word of a command, the known clients that are named before it and whose option it may be. A client
- * is recognized at any position, because any program can be a wrapper that starts it.
+ * Returns, for each word of a command, the client programs such as `mysql` that are named before that word. The word
+ * may be the password option of one of those clients. A client is recognized at any position in the command, because
+ * any program can be a wrapper that starts it.
  */
 export function findClients(words: readonly string[]): (readonly Client[])[] {
   const byWord: (readonly Client[])[] = [];

@@ -8,7 +8,10 @@ import { EXPANSION, type WordList } from './literal-words.ts';
 export interface PipedText {
   /** The indexes of the words that the command prints. */
   readonly indexes: readonly number[];
-  /** The index of the format of `printf`, if the format adds text around the words, as in `printf 'ls %s' DIR`. */
+  /**
+   * The index of the word that is `printf`'s format. It is set only if the format adds text of its own to the output,
+   * as in `printf 'ls %s' DIR`.
+   */
   readonly formatAt?: number;
   /** The words of each command that receives the output, either later in the pipeline or through `$(...)`. */
   readonly receivers: readonly (readonly string[])[];

@@ -64,9 +64,11 @@ const SHELL_SYNTAX = /[ \t\n;&|(`]/;
 
 /**
  * Returns the arguments of an exec as they are recorded, with each credential replaced by a marker.
+ *
+ * `known` holds the credentials from the container's environment variables. The value `unknown` means that they could
+ * not be collected, so any argument could be one of them. A command with more than one word is then not returned at
+ * all, and is reported as truncated.
  * @param bytes the arguments, each terminated by a zero byte
- * @param exec if `known` is `unknown`, any argument after the first could be a credential from the environment. Such
- * arguments are not returned, and are reported as truncated.
  */
 export function redactArguments(
   bytes: Uint8Array,
@@ -86,7 +88,8 @@ export function redactArguments(
   const escape = (part: string): string => displayExecutable(Buffer.from(part, 'latin1'), 'file');
   const marked = known === 'unknown' ? command : redactCommand(command, { ...exec, known });
   const recorded: readonly string[] = marked.map((each) => toRecordedArgument(each, escape));
-  // The marker for a credential can be longer than the credential, so the result can exceed the limit.
+  // The marker that replaces a credential can be longer than the credential, so an argument can now be too long to
+  // store. In that case, record no arguments and report them as truncated.
   if (recorded.some(({ length }) => length > MAX_ARGUMENT_CHARACTERS)) return { argumentsTruncated: true };
   return { arguments: recorded as RedactedArguments };
 }
@@ -106,7 +109,10 @@ export function redactCommand(
   return replaceCredentials(command, exec, toMark);
 }
 
-/** Redacts the credentials in an entry of `allowedShellCommands`. A value with a placeholder is left as it is. */
+/**
+ * Redacts the credentials in a command of `allowedShellCommands`. If a value such as a password contains a placeholder,
+ * that value is not redacted.
+ */
 export function redactShellEntry(entry: string): string {
   const exec = { executablePath: '/bin/sh', isCut: false };
   const [, , shown = ''] = replaceCredentials(['sh', '-c', entry], exec, (written, quoting, foundBy) =>
@@ -160,7 +166,8 @@ function replaceCredentials(
 
 function isWorthSearching(text: string, search: Search): boolean {
   if (mayHoldCredential(text)) return true;
-  // Quotes and backslashes can change how a known credential is written, so such a string is always searched.
+  // Look for the credentials from the container's environment. Quotes or backslashes inside a credential would hide it
+  // from this quick comparison, so a string that contains them always gets the full search.
   return search.known !== undefined && (/['"\\]/.test(text) || search.known.findIn(text, search).length > 0);
 }
 
@@ -234,8 +241,8 @@ function maskText(text: string, role: 'shellCommand' | 'code', search: Search): 
   // If an application does not quote a credential that contains blanks, the credential spans several words. So known
   // credentials are also looked for in the whole string.
   const spread = hide(text, undefined, search.known?.findIn(text, search) ?? [], HIDDEN.byValue);
-  // The string may be truncated inside an escaped quote, `'\''`. Trailing quotes and backslashes are therefore skipped
-  // when deciding whether the last word is incomplete.
+  // Find the position at which the string was truncated, to tell whether its last word is incomplete. The cut may fall
+  // inside an escaped quote, `'\''`, so quotes and backslashes at the very end are ignored.
   const cutAt = search.isCut ? text.search(/(?<!['"\\])['"\\]*$/) : Infinity;
   for (const list of readLiteralWords(text)) {
     const { words, isCommand } = list;

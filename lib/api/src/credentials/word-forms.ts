@@ -98,7 +98,7 @@ const NAMED_PLACES: readonly NamedPlace[] = [
     example: 'mount -o user=app,password=VALUE,ro /mnt',
     matches: ({ before, separator, rest }) => {
       const hasOwnNames = /^[{[]/.test(rest);
-      // A `NAME=VALUE` after a blank is skipped here, because it is found when the string is split into words.
+      // Skip a `NAME=VALUE` that follows a blank. It is found later, when the string is split into words.
       const isOwnWord = /[ \t\n]/.test(before) && separator === '=';
       return !hasOwnNames && !isOwnWord && before !== '/';
     },

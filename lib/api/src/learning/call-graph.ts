@@ -24,7 +24,7 @@ export interface Call extends ObservedCaller {
 /** The exec probes and lifecycle hooks of a container. */
 export interface Handlers {
   readonly commands: readonly (readonly string[])[];
-  /** The files that an agent found for the programs which those commands name. */
+  /** For each program name in the probes and hooks, such as `sh`, the file that an agent found in the container. */
   readonly resolved: readonly HookCommand[];
   /** The programs that the container runtime started for a probe, a hook or `kubectl exec`. */
   readonly started: readonly ExecutablePath[];
@@ -84,8 +84,8 @@ export function programsOf(calls: readonly Call[]): ReadonlySet<ExecutablePath> 
 }
 
 /**
- * Returns the roots and every program that they start, directly or indirectly. Each program is mapped to the first call
- * that reaches it, and each root to undefined.
+ * Returns the programs in `roots`, and every program that they start directly or indirectly. The map's value is the
+ * first call that was found to start the program. It is undefined for the programs in `roots`.
  */
 export function reachFrom(
   roots: Iterable<string>,
@@ -157,9 +157,11 @@ export function withoutPersonalCalls(calls: readonly Call[], handlers: Handlers)
   );
   const hasHandlers = handlers.commands.length > 0;
   const own = new Set<string>(calls.filter((call) => call.outside !== true).map(({ path }) => path));
-  // Decide which callers a probe or a hook may need. A probe can be a script that starts anything, so if the container
-  // has a probe or a hook, most callers are kept. Programs that the container itself started are kept too: in a shared
-  // PID namespace, the execs of a daemon look as if they came from outside the container.
+  // Decide which callers may be part of a probe or a hook, so that their calls are kept.
+  // - `personal` holds the programs that seem to come only from `kubectl exec`. Of these, keep the shells, interpreters
+  //   and wrappers if the container has a probe or a hook, because a probe can be a script that starts anything.
+  // - Keep any other caller if the container has a probe or a hook, or if the container itself started that caller. In
+  //   a shared PID namespace, the execs of a daemon look as if they came from outside the container.
   const mayBeNeeded = (caller: string): boolean =>
     personal.has(caller)
       ? hasHandlers && (runsCode(caller) || isLauncher(caller))
@@ -174,8 +176,8 @@ export function withoutPersonalCalls(calls: readonly Call[], handlers: Handlers)
 }
 
 /**
- * Returns the commands of probes and hooks whose program file is unknown. Such a command may be a link to a file of
- * another name, so it can be any of the programs that the runtime started.
+ * Returns the commands of probes and hooks whose program file is unknown. The program that such a command names may be
+ * a link to a file of another name. So any file that the container runtime started could belong to that command.
  */
 export function unresolvedCommands({ commands, resolved, started }: Handlers): (readonly string[])[] {
   return commands.filter(

@@ -16,8 +16,9 @@ import { dangerOf } from '../policy/dangerous-executables.ts';
 import { programsOfCommand } from './hook-command.ts';
 
 /**
- * The value that learning stores as the caller if the real caller's path cannot be listed in a policy, or if a program
- * has too many callers. It then replaces all of that program's callers except the container runtime.
+ * The value that learning stores as a program's caller in two cases. The first is that a policy cannot list the real
+ * caller's path. The second is that the program has too many callers. In that case, this value replaces all of them
+ * except the container runtime.
  */
 export const UNKNOWN_CALLER = 'Unknown';
 
@@ -38,8 +39,8 @@ export interface ReportedCall {
 
 /**
  * Converts a reported exec to what learning stores about its caller. A shell command is stored only if the application
- * may have started the shell. If the exec comes from outside the container or from another shell, a person may have
- * typed the command.
+ * may have started the shell. It is not stored if the exec comes from outside the container or from another shell,
+ * because a person may have typed that command.
  */
 export function toObservedCaller({ path, caller, origin, command }: ReportedCall): ObservedCaller {
   if (caller === FIRST_PROGRAM) return { caller };
@@ -109,8 +110,8 @@ function withoutScripts({ scripts: _scripts, ...call }: ObservedCaller): Observe
 }
 
 /**
- * Merges the shell commands of two reports about the same caller. If either report has no recorded commands, or if the
- * commands vary, no fixed list can cover the caller's execs, so the result has no commands.
+ * Merges the shell commands of two reports about the same caller. The result has no `commands` if one report did not
+ * record them, or if they vary too much. A fixed list would then miss some of the caller's execs.
  */
 function mergeTexts(one: ObservedCaller, other: ObservedCaller): ObservedCaller {
   const { caller } = one;
@@ -127,9 +128,9 @@ function mergeTexts(one: ObservedCaller, other: ObservedCaller): ObservedCaller 
 }
 
 /**
- * Whether a caller's shell commands vary too much for a fixed list: there are too many, or two of them start the same
- * program with different arguments. Shells that read their input are not compared, because Erlang passes a different
- * name to each of its `sh -s`.
+ * Whether a caller's shell commands vary too much for a fixed list. That is the case if there are too many, or if two
+ * of them start the same program with different arguments. Shells that read commands from their input are left out of
+ * the second test. Erlang starts such shells as `sh -s NAME`, with a different name for each.
  */
 function isVarying(commands: readonly (readonly string[])[]): boolean {
   const programs = commands

@@ -14,13 +14,16 @@ const MAX_CANDIDATES = 8;
 export interface PlannedExec {
   readonly caller: ExecCaller;
   readonly command: readonly string[];
-  /** The program's file, if the image is known. Otherwise it is guessed from the command's first word and the rules. */
+  /**
+   * The path of the program. It is set if the image is known. If it is absent, the path is guessed by comparing the
+   * command's first word with the paths that the policy lists.
+   */
   readonly path?: ExecutablePath;
 }
 
 /**
- * Checks an exec against the rules on callers and arguments. If they deny it, returns a clause that says how to allow
- * it. Otherwise returns undefined.
+ * Checks an exec against the rules on callers and arguments, such as `shells: Deny`. If those rules deny the exec,
+ * returns part of a sentence that tells the user what the policy lacks. Otherwise returns undefined.
  */
 export function findUnmetCondition(
   resolved: EffectiveRules,

@@ -36,8 +36,9 @@ export function withDraftedCalls<Proposal extends { readonly metadata: { readonl
 }
 
 /**
- * Returns the calls that `--add-draft` stored for a container. Only calls of `listed` programs are returned, and only
- * if the caller is listed too or is a shell or an interpreter. Malformed data is ignored.
+ * Returns which program starts which in a container, as `--add-draft` found in the image's scripts and stored in the
+ * proposal. A call is returned only if the started program is in `listed`. The caller must be in `listed` too, or be a
+ * shell or an interpreter. Malformed data is ignored.
  */
 export function draftedCallsOf(
   { metadata }: WorkloadPolicyProposal,

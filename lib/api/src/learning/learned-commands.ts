@@ -17,14 +17,19 @@ import type {
 } from '../resources/workload-policy-proposal.ts';
 import { hasMark } from '../shell/redaction-mark.ts';
 
-/** A warning about a learned shell command, which is in `text`. `why` and `caveat` are clauses for the message. */
+/**
+ * A warning about a shell command that learning recorded. `text` is the command. `why` and `caveat` explain the
+ * problem, and become part of a sentence in the message.
+ */
 export type CommandFinding =
   | { readonly kind: 'leftOutText' | 'unlistableText'; readonly text: string; readonly why: string }
   | {
       readonly kind: 'credentialText';
       readonly text: string;
       readonly why: string;
-      /** A broader entry that would allow the command. The user may add it to the policy, but it is not added here. */
+      /**
+       * A broader rule that would allow the shell command. It is only shown to the user, who may add it to the policy.
+       */
       readonly wider: WiderEntry | undefined;
     }
   | { readonly kind: 'textCaveat'; readonly text: string; readonly caveat: string }
@@ -86,9 +91,9 @@ function offersOf({ shellStarts, executablePath }: Observation, caller: string):
 }
 
 /**
- * Returns the observation of a shell with the recorded commands filled in for each call by the application. Commands
- * that look like an injection into another one are left out.
- * The list of commands is set even if it is empty. Without a list, `--restrict` would let the caller run any command.
+ * Takes the observation of a shell, and fills in the recorded `commands` for each caller that is the application.
+ * Commands that look like injections are left out. `commands` is set even if no command remains, because `--restrict`
+ * lets a caller that lacks this field run any command.
  */
 export function withLearnedCommands(shell: Observation): Observation {
   if (shell.shellStarts === undefined || shell.callers === undefined) return shell;
@@ -99,7 +104,8 @@ export function withLearnedCommands(shell: Observation): Observation {
     const keysOf = (some: Offers) =>
       new Set(some.flatMap(({ seen }) => seen.map(({ command }) => command.join('\0'))));
     const counted = keysOf(offers);
-    // Agents of earlier releases report commands without an entry in `shellStarts`. Those commands must stay allowed.
+    // Agents of earlier releases report a shell command in `commands`, but do not count it in `shellStarts`. The
+    // suggested rules come only from `shellStarts`, so add such commands here, or the policy would deny them.
     const uncounted = (call.commands ?? []).filter((command) => !counted.has(command.join('\0')));
     const regular = offers.filter(({ kind }) => kind !== 'leftOut').flatMap(({ seen }) => seen);
     const { textVaries: _varies, ...others } = call;
@@ -109,7 +115,8 @@ export function withLearnedCommands(shell: Observation): Observation {
 }
 
 /**
- * Returns the settings that allow the shell commands of these calls, and warnings about what they leave out or risk.
+ * Returns the rules that allow the learned shell commands of these calls. It also returns warnings about commands that
+ * the rules do not allow, and about rules that are risky.
  */
 export function listLearnedCommands(
   calls: readonly CommandsOfCaller[],
@@ -153,8 +160,8 @@ export function listLearnedCommands(
 }
 
 /**
- * Turns a risky suggestion into an accepted one with warnings, if the risk is that the application chooses which code
- * the shell command runs. Learning saw the application run that command, so the promoted policy must allow it.
+ * Accepts a suggested rule that was held back because the application chooses which code the shell command runs. That
+ * risk becomes a warning instead. Learning saw the application run the command, so the promoted policy must allow it.
  */
 function withChosenCodeListed(offer: CommandSuggestion<SeenCommand>): CommandSuggestion<SeenCommand> {
   if (offer.kind !== 'unlistable' || offer.cause !== 'chosenCode' || offer.wider === undefined) return offer;

@@ -47,8 +47,8 @@ const INIT_DISTANCES: readonly (InitFile | undefined)[] = ['Unknown', 'Left', un
 type State = Pick<FileFacts, 'fileState' | 'readOnlyVolume' | 'initFile'>;
 
 /**
- * Merges the observed states of a file into the one that differs most from the image. A policy that allows that state
- * allows the others too.
+ * Merges several observations of a file's state, such as `Image` and `Modified`. The state that differs most from the
+ * image wins, because a policy that allows the file in that state also allows it in the others.
  */
 export function mergeStates(all: readonly State[]): State {
   const fileState = DISTANCES.findLast((state) => all.some((each) => each.fileState === state));
@@ -72,8 +72,9 @@ export function loadKey(file: LoadedFile): string | undefined {
 }
 
 /**
- * Merges lists of loaded files, and keeps one file for each policy entry that would allow them. Unless a size limit is
- * reached, the result depends neither on the order of the input nor on duplicates.
+ * Merges lists of loaded files, such as libraries. If one path or pattern in a policy would allow several files, only
+ * one of them is kept. Unless a size limit is reached, the result depends neither on the order of the input nor on
+ * duplicates.
  */
 export function mergeLoads(all: readonly ObservedLoads[]): ObservedLoads {
   const sorted = all
@@ -108,8 +109,8 @@ export function loadsOf(observations: readonly Observation[]): ObservedLoads {
 }
 
 /**
- * Returns the rules with the entries that a container's learned files need if they are not from the image, such as
- * `allowedDrift` and `allowedLibraries`. A file with a generated name is allowed by a pattern.
+ * Extends a container's rules so that they allow the learned files that are not from the image. Such files are added to
+ * lists such as `allowedDrift` and `allowedLibraries`. A file with a generated name is added as a pattern.
  * @param observations the observations of that container
  */
 export function withLearnedFiles(
@@ -162,8 +163,8 @@ export function findStrayFiles(observations: readonly Observation[]): readonly O
 }
 
 /**
- * Returns how long after its container's latest known start a program first ran. If no start is known, the time is
- * counted from the container's first observation.
+ * Returns the milliseconds from a container's start until a program first ran. If the container started several times,
+ * the latest start before that exec counts. If learning saw no start, the container's first observed exec counts.
  */
 export function msAfterStart(
   { firstSeen }: Pick<Observation, 'firstSeen'>,
@@ -178,8 +179,8 @@ export function msAfterStart(
 }
 
 /**
- * Replaces listed paths with the pattern that matches them. The pattern goes into `allowedInScripts` if all of the
- * paths were there, and into `allowedPatterns` if the application may start one of them.
+ * Replaces allowed paths with a pattern that matches them. If the application may start at least one of the paths, the
+ * pattern goes into `allowedPatterns`. If all of the paths are in `allowedInScripts`, the pattern goes into that list.
  */
 function withPattern(
   rules: ExecutableRules,
@@ -229,15 +230,16 @@ export function isMemoryFile({ path, loadedAs }: LoadedFile): boolean {
 }
 
 /**
- * Returns the entry that allows a file: its path, or a pattern if its name is generated. A path that contains `*` gets
- * no entry, because a tenant's file name must not become a wildcard.
+ * Returns what a policy must list to allow a file: the file's path, or a pattern if its name is generated. Returns
+ * undefined for a path that contains `*`, because that character of a tenant's file name would become a wildcard.
  */
 function entryOf(file: FileFacts & { readonly path: string }) {
   const { path: text, fileState, readOnlyVolume, loadedAs } = file;
   const isLibrary = loadedAs === 'Library';
   const parsed = parseExecutablePath(text);
   const exact = parsed.ok ? parsed.value : undefined;
-  // A library can be loaded after it was deleted, so only a library's path may need its ` (deleted)` removed.
+  // A library can be loaded after it was deleted. Its reported path then ends with ` (deleted)`, and `listablePath`
+  // removes that suffix. The path of a program is used as it is.
   const path = isLibrary ? listablePath({ executablePath: text }) : exact;
   if (path === undefined || path.includes('*')) return undefined;
   const library = findLibraryEntries(path, file);

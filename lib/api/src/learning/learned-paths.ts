@@ -55,7 +55,7 @@ export interface LearnedExec extends ExecTraits {
   readonly path: Uint8Array;
   readonly kind: ExecutableKind;
   readonly origin: ExecOrigin;
-  /** The number of execs. With 0, the report only adds its other fields to an existing observation. */
+  /** The number of execs. A report with the count 0 only adds details to the program's existing observation. */
   readonly count: number;
   /** The time of the first exec, in RFC 3339 format. */
   readonly firstSeen: string;
@@ -179,9 +179,10 @@ export function containersNeedingHostFiles(
 }
 
 /**
- * Returns the observations that fit into a proposal's status. A few host programs of each container are kept first, and
- * then the paths on the allow-lists. Other paths are kept if there is room, because an agent can report a path before
- * it adds that path to the allow-list.
+ * Returns as many observations as fit into a proposal's status. They are chosen in this order:
+ * 1. a few of the host's programs for each container
+ * 2. the paths on the allow-lists
+ * 3. other paths, because an agent can report a path before it adds that path to the allow-list
  */
 export function boundedObservations(
   observations: readonly Observation[],
@@ -208,7 +209,10 @@ export function boundedObservations(
   return [...host, ...listed, ...other].slice(0, MAX_LEARNED_PATHS);
 }
 
-/** Merges the optional fields of several observations, given oldest first. Empty and false fields are left out. */
+/**
+ * Merges the optional fields, such as `images` and `callers`, of several observations of one program. Pass the oldest
+ * observation first. The result leaves out fields that would be empty or false.
+ */
 export function mergeTraits(...all: readonly ExecTraits[]): ExecTraits {
   const images = new Set<string>();
   const merged: Writable<ExecTraits> = {};

@@ -25,7 +25,8 @@ export interface ContainerCoverage {
   /** Whether the proposal has reached a size limit, so that programs may be missing. */
   readonly full: boolean;
   /**
-   * The programs of probes and hooks that the proposal does not allow. A program has no path if it was not resolved.
+   * The programs of probes and hooks that the proposal does not allow. `executablePath` is absent if no agent has found
+   * the program's file.
    */
   readonly missingCommands: readonly MissingCommand[];
   /**
@@ -109,8 +110,9 @@ function isStartSeen(observations: readonly Observation[]): boolean {
 }
 
 /**
- * Returns the programs of a container's probes and hooks that its rules do not allow. `declared` is undefined for a
- * container that is not in the pod spec, such as an injected sidecar. The agents' reports are used then.
+ * Returns the programs of a container's probes and hooks that its rules do not allow.
+ * @param declared the programs that the pod spec names. It is undefined for a container that is not in the pod spec,
+ * such as an injected sidecar. The programs that agents have `reported` are then checked instead.
  */
 function missingCommands(
   declared: readonly string[] | undefined,
@@ -122,7 +124,8 @@ function missingCommands(
   for (const command of commands) {
     const report = reported.find((each) => each.command === command);
     if (report === undefined) {
-      // No agent has resolved the command, so only its name can be compared.
+      // No agent has reported which file this probe or hook runs. So guess from the program's name whether it is
+      // allowed.
       const isAllowed = rules?.allowed.some((path) => isProgramOf(command, path)) ?? false;
       if (!isAllowed) missing.push({ command });
       continue;
@@ -162,7 +165,7 @@ export function unusedPaths(
   const isUnused = (each: Observation): boolean =>
     Date.parse(each.lastSeen) < sinceMs && !isOfHook(each) && !running.some((pod) => isNeededBy(pod, each));
   // The kubelet keeps the files of a ConfigMap or Secret volume in a directory that is named after a timestamp, so one
-  // file can be listed under several paths. The file is unused only if all of those paths are.
+  // file can be listed under several paths. Group those paths, and report them only if none of them was used.
   const byFile = Map.groupBy(
     observationsOfRules(proposal).values(),
     (each) => `${each.containerName} ${lookedUpInVolume(each.executablePath).path}`,
@@ -175,7 +178,8 @@ export function unusedPaths(
 
 function isNeededBy({ name, createdMs, startedMs }: RunningPod, observation: Observation): boolean {
   const { pods, origins, firstSeen, lastSeen, firstProcess = false } = observation;
-  // A StatefulSet reuses the names of its pods, so the name alone does not show that this pod ran the program.
+  // A StatefulSet reuses the names of its pods, so an earlier pod of the same name may have run the program. So also
+  // require that the program ran after this pod was created.
   const ranSinceCreation = Date.parse(lastSeen) >= createdMs - CLOCK_SKEW_MS;
   const mayNamePod = pods.includes(name) || pods.length >= MAX_OBSERVED_NAMES;
   if (!ranSinceCreation || !mayNamePod) return false;

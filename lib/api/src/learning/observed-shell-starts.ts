@@ -6,19 +6,22 @@ import type { ObservedCaller, ObservedShellStart } from '../resources/workload-p
 import { earlier, later } from '../schema/timestamp.ts';
 import { hasShellName, isLauncher } from '../shell/known-programs.ts';
 
-/** The size limits of one observation's sample, as JSON: for the entries with a shell command, and for all entries. */
+/**
+ * The most bytes of JSON for the shell commands in one observation. The next limit, `MAX_BYTES`, also includes the
+ * entries that hold only a count and no command.
+ */
 const MAX_TEXT_BYTES = 4 * 1024;
 const MAX_BYTES = 5 * 1024;
 /**
- * Limits for a `CommandSample` that keeps only one of several shell commands that differ only in their values. The
- * total number of commands is not limited here, because the size limits in bytes do that.
+ * Limits that make a `CommandSample` keep only one example of shell commands that differ only in a value, such as `gzip
+ * a.log` and `gzip b.log`. The number of commands is unlimited, because `MAX_TEXT_BYTES` already bounds the result.
  */
 const NEEDED = { ofOneShape: 1, regular: Infinity, additions: Infinity, all: Infinity };
 const EVIDENCE = { ...NEEDED, ofOneShape: SAMPLE_OF_SHAPE };
 
 /**
- * Returns the sample entry for an exec in which the application itself started a shell or a wrapper, and otherwise
- * none.
+ * Returns a list with one record of the exec, if the application itself started a shell or a wrapper. For any other
+ * exec, such as a probe or a call by a script, the list is empty.
  */
 export function toShellStarts(path: string, call: ObservedCaller, time: string): ObservedShellStart[] {
   const { caller, outside = false, commands: [command] = [] } = call;
@@ -29,9 +32,11 @@ export function toShellStarts(path: string, call: ObservedCaller, time: string):
 }
 
 /**
- * Merges samples of the shell commands that learning recorded. A command is dropped if the rule that is suggested for
- * the kept commands allows it too. Commands beyond the size limit are only counted, in an entry without a command. The
- * same report can arrive twice, so counts from overlapping periods are not added, and may be too low.
+ * Merges the samples of shell commands that agents report during learning. A command is dropped if the rule that is
+ * suggested for the other commands already allows it. If a command exceeds the size limit, only its count is kept, in
+ * an entry that has no `command`.
+ *
+ * The same report can arrive twice. So counts from overlapping periods are not added up, and the result may be too low.
  */
 export function mergeShellStarts(all: readonly ObservedShellStart[]): readonly ObservedShellStart[] {
   const merged = mergeEqual(all);
@@ -44,16 +49,17 @@ export function mergeShellStarts(all: readonly ObservedShellStart[]): readonly O
     if (bytes <= MAX_TEXT_BYTES) withText.add(start);
     else withoutText.push(counted);
   }
-  // An entry without a command shows that the sample is incomplete. Put those entries first, so that the limits below
-  // never cut them off.
+  // An entry that has no `command` tells later code that some shell commands are missing from the sample. Put those
+  // entries first, so that the size limits below never cut them off.
   const kept = [...mergeEqual(withoutText), ...merged.filter((start) => withText.has(start))];
   let total = 0;
   return kept.slice(0, MAX_OBSERVED_SHELL_STARTS).filter((start) => (total += sizeOf(start)) <= MAX_BYTES);
 }
 
 /**
- * Orders shell commands by their value for the sample: first those that change the suggested rules, then further
- * examples, and last those that look like an injection into another command. Commands that add nothing are dropped.
+ * Sorts shell commands so that the most useful ones are kept if the sample is too large. The commands that change the
+ * suggested rules come first, then further examples, and last the commands that look like injections. Commands that add
+ * no information are dropped.
  */
 function rankTexts(starts: readonly ObservedShellStart[]): ObservedShellStart[] {
   const needed: ObservedShellStart[] = [];
@@ -73,7 +79,8 @@ function rankTexts(starts: readonly ObservedShellStart[]): ObservedShellStart[] 
 }
 
 function toCommand({ command = [] }: ObservedShellStart) {
-  // The real path is not needed, because the kernel reports arguments only for a call that looks like a shell's.
+  // The shell's real path is not needed. The kernel reports arguments only for calls that look like a shell's, such as
+  // `sh -c COMMAND`, so every recorded command can be parsed as one of `/bin/sh`.
   return { executablePath: '/bin/sh', command, isCut: false };
 }
 

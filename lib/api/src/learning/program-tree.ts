@@ -47,8 +47,9 @@ export function createProgramTree(facts: TreeFacts): ProgramTree {
   );
   const shown = new Set<Call>();
 
-  // Under `--restrict`, the application may run only listed commands in a shell. So only the programs that those
-  // commands name are shown under the application. The shell's other children are shown under start-up.
+  // Both the application and the start-up scripts may use the same shell. Under `--restrict`, the application may run
+  // only listed commands in it. So the tree shows the programs that those commands name under the application, and the
+  // shell's other children under start-up.
   const programs = [...programsOf(inside)];
   const ofCommands = new Set(
     inside.flatMap((call) =>
@@ -67,8 +68,9 @@ export function createProgramTree(facts: TreeFacts): ProgramTree {
     .toSorted((one, other) => Number(children.has(one)) - Number(children.has(other)))
     .flatMap((path) => applicationPart.expandRoot(path));
 
-  // A program that one of the application's listed shell commands names is shown only under the application. It is also
-  // shown under start-up if it starts further programs, or if it is the application itself.
+  // If one of the application's listed shell commands names a program, the tree shows that program under the
+  // application, and not under start-up. There are two exceptions, which appear in both sections: a program that starts
+  // further programs, and the application itself.
   const callers = new Set<string>(inside.map(({ caller }) => caller));
   const isOfCommand = (call: Call): boolean =>
     shown.has(call) &&
@@ -86,16 +88,17 @@ export function createProgramTree(facts: TreeFacts): ProgramTree {
 }
 
 /**
- * An edge of the tree: a call, or the step from a script to its interpreter. `node` identifies the interpreter of one
- * script, so that scripts which share an interpreter do not share their children.
+ * An edge of the tree. It leads from a caller to the program that it starts, or from a script to its interpreter.
+ * `node` is a key for the interpreter of one script. Without that key, two scripts that both use `/bin/sh` would be
+ * shown with the same children.
  */
 interface Edge extends Call {
   readonly node?: string;
 }
 
 /**
- * Returns the edges of the tree, with the calls of an interpreter moved below the script that it was running. If the
- * interpreter is the application, its calls stay where they are.
+ * Returns the edges of the tree. If `/bin/sh` starts `ls` while it runs `/start.sh`, the edges are `/start.sh` to
+ * `/bin/sh`, and from there to `ls`. An interpreter that is itself the application is not moved below a script.
  */
 function belowScripts({ calls, application }: TreeFacts): Edge[] {
   const started = new Set<string>(calls.map(({ path }) => path));
@@ -123,7 +126,7 @@ class TreePart {
   readonly #facts: TreeFacts;
   readonly #calls: readonly Edge[];
   readonly #callsByCaller: ReadonlyMap<string, readonly Edge[]>;
-  /** The calls that are already in the tree. All three parts share this set. */
+  /** The calls that are already in the tree. Its three sections (start-up, probes, application) share this set. */
   readonly #shown: Set<Call>;
   readonly #expanded = new Set<string>();
 
@@ -134,7 +137,10 @@ class TreePart {
     this.#shown = shown;
   }
 
-  /** Returns the node for a program with all its descendants, or nothing if this part has listed them already. */
+  /**
+   * Returns the node for a program, with all its descendants. Returns an empty list if this section of the tree already
+   * shows the program's descendants.
+   */
   expandRoot(path: ExecutablePath): ProgramNode[] {
     if (this.#expanded.has(path)) return [];
     this.#expanded.add(path);
@@ -142,8 +148,9 @@ class TreePart {
   }
 
   /**
-   * Returns the nodes for the programs that the container runtime starts. Some callers are never started by any program
-   * in this section of the tree. They are assumed to be interpreters of scripts, and are appended as further roots.
+   * Returns the nodes for the programs that the container runtime starts. This section of the tree may also have
+   * callers that no program in it starts. These are assumed to be interpreters of scripts, and are appended as further
+   * roots.
    */
   expandFrom(runtime: string): ProgramNode[] {
     const nodes = this.#childrenOf(runtime);
@@ -159,8 +166,8 @@ class TreePart {
 
   #childrenOf(caller: string): ProgramNode[] {
     const calls = this.#callsByCaller.get(caller) ?? [];
-    // All children are marked before descending, so that a child is expanded here rather than below one of its
-    // siblings.
+    // A program's descendants are shown only once. Mark all children as expanded before the recursion. Otherwise, if
+    // one child also starts its sibling, the sibling's descendants would appear at that deeper level instead of here.
     const toExpand = calls.filter(({ path, node = path }) => !this.#expanded.has(node));
     for (const { path, node = path } of toExpand) this.#expanded.add(node);
     return calls.map((call) => {

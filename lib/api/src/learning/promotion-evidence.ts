@@ -27,7 +27,7 @@ export interface PromotionEvidence {
   /** Whether the proposal had reached a size limit. */
   readonly full: boolean;
   readonly concerns: Readonly<Partial<Record<Concern, number>>>;
-  /** The paths about which the review warns, as many as fit into the annotation. */
+  /** The paths about which `proposal review` warns. The list is cut off so that it fits into the annotation. */
   readonly warnings: readonly EvidenceWarning[];
   /** The number of paths with a warning that are not in `warnings`. */
   readonly moreWarnings: number;

@@ -167,8 +167,8 @@ export function promote(proposal: WorkloadPolicyProposal, mode: PolicyMode): Par
 }
 
 /**
- * The reasons against `--restrict` that a user can remove, for example by restarting the workload. They make the
- * command fail. If a container cannot be restricted for any other reason, it keeps its rules and gets a warning.
+ * The obstacles to `--restrict` that a user can remove, for example by restarting the workload. With one of these, the
+ * command fails. With any other obstacle, the command warns and leaves the rules of that container unchanged.
  */
 const REPAIRABLE: ReadonlySet<Obstacle['kind']> = new Set(['noCallers', 'noStart', 'noPodSpec']);
 
@@ -251,8 +251,9 @@ export function strengthenProposal(
 }
 
 /**
- * Returns the proposal with `drift: Deny` for each container that does not set `drift`, plus the entries that its
- * learned files then need. Containers that `--restrict` has handled before already have both.
+ * Returns the proposal with `drift: Deny` in each container that does not set `drift`. Learned files that are not from
+ * the image are added to lists such as `allowedDrift`, so that they still run. If `--restrict` has already processed a
+ * container, that container has both changes.
  */
 function withDriftDenied(
   proposal: WorkloadPolicyProposal,
@@ -262,8 +263,9 @@ function withDriftDenied(
     const observations = observationsOf(proposal, name);
     const { drift, libraries } = rules.executables;
     const settings: Writable<Settings> = { drift: drift ?? 'Deny' };
-    // Older agents do not learn libraries, and `drift: Deny` would deny those from outside the image. So `--restrict`
-    // leaves libraries unchecked if none were learned.
+    // `drift: Deny` also denies libraries that are not from the image, unless they are listed. Older agents do not
+    // learn libraries, so none would be listed. In that case `--restrict` sets `libraries: Allow`, to keep the workload
+    // running.
     const isUnlearned =
       libraries === undefined && drift === undefined && loadsOf(observations).fromStart === undefined;
     if (restricts && isUnlearned) settings.libraries = 'Allow';

@@ -60,7 +60,7 @@ export function suggestionNotes(patterns: readonly ReviewedPattern[]): readonly 
   });
 }
 
-/** Returns a warning for each setting of a proposal that allows more than single paths. */
+/** Returns warnings about the risky rules of a proposal, such as a very wide pattern or `foreignRoot: Allow`. */
 export function ruleWarnings(
   { spec, status }: WorkloadPolicyProposal,
   patterns: readonly ReviewedPattern[],

@@ -30,7 +30,7 @@ export interface ReviewedPath {
 }
 
 export interface ProposalReview {
-  /** The listed paths of all containers, in the order in which the rules list them. */
+  /** The paths on the allow-lists of all containers, in the order in which they appear in the proposal. */
   readonly paths: readonly ReviewedPath[];
   /** How many paths have a concern that is a warning. */
   readonly warnings: number;
@@ -76,13 +76,17 @@ export function reviewProposal(
   };
 }
 
-/** Returns, by container, the allowed paths that only `kubectl exec` ran and that no probe or hook may have started. */
+/**
+ * Returns, for each container, the allowed paths that were only ever started through `kubectl exec`. A path is left out
+ * if a probe or a hook may have started it.
+ */
 export function findSessionPaths(
   proposal: WorkloadPolicyProposal,
   podSpec: unknown,
 ): Map<string, ExecutablePath[]> {
   const found = new Map<string, ExecutablePath[]>();
-  // Without the pod spec, any exec from outside may have been a probe, so no path is returned.
+  // Only the pod spec shows which probes a container has. If the spec is unknown, any exec that looks like `kubectl
+  // exec` may have been a probe, so no path is returned.
   const paths = podSpec === undefined ? [] : reviewProposal(proposal).paths;
   for (const [container, own] of Map.groupBy(paths, ({ containerName }) => containerName)) {
     const handlers = handlersOf(proposal, container, podSpec);

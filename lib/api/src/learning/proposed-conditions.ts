@@ -167,7 +167,8 @@ function deriveConditions(facts: ContainerFacts) {
   const division = dividePrograms(facts, graph);
   const { running, application, open, restricted } = division;
 
-  // The application may start a restricted program, such as a shell, only with the commands that were recorded.
+  // Select the calls in which a program that stays in `allowed` starts one that moves to `allowedInScripts`, such as a
+  // shell. The policy will allow these calls only with the commands that learning recorded.
   const hasTexts = ({ caller, path, commands }: Call) =>
     commands !== undefined && open.has(caller) && restricted.has(path);
   const receivers = findReceivers(graph, graph.calls.filter(hasTexts));
@@ -195,14 +196,16 @@ function deriveConditions(facts: ContainerFacts) {
 }
 
 interface CallGraph {
-  /** The calls of allowed programs that learning saw, including the calls that only `kubectl exec` caused. */
+  /** The calls in which learning saw an allowed program start. Calls that came from `kubectl exec` are included. */
   readonly observed: readonly Call[];
   /** The calls that the commands of probes and hooks imply. */
   readonly declared: readonly Call[];
   /** The distinct calls that the derived rules must allow. */
   readonly calls: readonly Call[];
   readonly programs: ReadonlySet<ExecutablePath>;
-  /** The entries of `programs`, without those that only probes, hooks and `kubectl exec` started. */
+  /**
+   * The programs that the container itself runs. Those that only probes, hooks or `kubectl exec` started are absent.
+   */
   readonly ownPrograms: ReadonlySet<ExecutablePath>;
 }
 
@@ -212,8 +215,8 @@ function collectCalls(facts: ContainerFacts): CallGraph {
     .filter(({ executablePath: path }) => listed.includes(path) || isAllowedOnlyByPattern(facts, path))
     .flatMap(({ executablePath: path, callers = [] }) => callers.map((each) => toCall(path, each)));
   const declared = declaredCalls(handlers, listed);
-  // If a call occurs twice, the map keeps the later one. The observed calls must come after those from `--add-draft`,
-  // because only observed calls carry shell commands.
+  // Remove duplicate calls. The map keeps the later of two equal calls. So the observed calls must come after those
+  // from `--add-draft`, or the shell commands, which only observed calls have, would be lost.
   const kept = [...drafted, ...withoutPersonalCalls(observed, handlers), ...declared];
   const calls = [...new Map(kept.map((each) => [callKey(each), each])).values()];
   const ownPrograms = programsOf(calls.filter(({ outside }) => outside !== true));
@@ -230,8 +233,8 @@ interface Division {
   readonly application: ReadonlySet<ExecutablePath>;
   readonly isApplicationKnown: boolean;
   /**
-   * The programs that stay in `allowed`, so that any caller may start them. If a program is here because another such
-   * program starts it, the map's value is that call.
+   * The programs that stay in `allowed`, so that any caller may start them. Some are here only because another of these
+   * programs starts them. The map's value is then the call in which that happens.
    */
   readonly open: ReturnType<typeof reachFrom>;
   readonly restricted: ReadonlySet<ExecutablePath>;
@@ -244,8 +247,8 @@ interface Division {
 
 /**
  * Divides a container's programs into those that stay in `allowed` and those that move to `allowedInScripts`. A program
- * stays in `allowed` if it may be the application, or if its caller is unknown. So does every program that such a
- * program starts, unless learning recorded the exact command.
+ * stays in `allowed` if it may be the application, or if its caller is unknown. The programs that it starts stay in
+ * `allowed` too, unless learning recorded the exact commands with which they were started.
  */
 function dividePrograms(
   facts: ContainerFacts,
@@ -302,8 +305,8 @@ function findReceivers({ calls, programs }: CallGraph, withTexts: readonly Call[
     commands.flatMap((command) => programsOfText(structureOf({ executablePath, command, isCut: false }))),
   );
   const roots = [...programs].filter((path) => named.some((word) => isProgramOf(word, path)));
-  // Calls by shells and wrappers are not followed. The same shell runs every script of the container, so its calls do
-  // not show what one command starts.
+  // Do not follow the calls that shells and wrappers make. The same shell runs every script of the container, so its
+  // calls would add programs that have nothing to do with the application's commands.
   return new Set(
     reachFrom(
       roots,
@@ -313,10 +316,11 @@ function findReceivers({ calls, programs }: CallGraph, withTexts: readonly Call[
 }
 
 /**
- * Returns `shells: Deny` and `shellCallers` for a container whose application runs listed shell commands. Such a
- * command passes values from the application to a program in `allowedInScripts`. Without `shells: Deny`, that program
- * could start a second shell that runs the value as code. Programs that learning saw start a shell in other ways are
- * put into `shellCallers`, so that they keep working.
+ * Returns `shells: Deny` and `shellCallers` for a container whose application runs listed shell commands.
+ *
+ * A listed command passes values from the application to a program in `allowedInScripts`. That program could start a
+ * second shell that runs a value as code, and `shells: Deny` prevents this. Some programs started a shell during
+ * learning with a command that is not listed. They are put into `shellCallers`, so that they keep working.
  */
 function toShellRules(
   { rules, observations }: ContainerFacts,
@@ -326,7 +330,8 @@ function toShellRules(
   if (rules.shells !== undefined || !withTexts.some(({ path }) => isShell(path))) return {};
   const unlisted = calls.filter((call) => hasShellName(call.path, 'restricted') && !withTexts.includes(call));
   const callers = unlisted.map(({ caller }) => caller);
-  // `shellCallers` cannot allow an unknown caller or a changed file, so `shells: Deny` would deny their shells.
+  // `shellCallers` has no effect for a caller whose path is unknown, or whose file was changed in the container. If
+  // such a caller needs a shell, `shells: Deny` would break it, so that rule is not added.
   const changed = findChangedFiles(observations);
   if (callers.some((caller) => caller === UNKNOWN_CALLER || changed.has(caller))) return {};
   const needing = callers.filter(isProgram).filter((caller) => !hasShellName(caller, 'callers'));
@@ -363,14 +368,15 @@ function toConditionRules(
   if (allowedCommands.length > 0) result.allowedCommands = allowedCommands;
   if (allowedShellCommands.length > 0) result.allowedShellCommands = allowedShellCommands;
   result.unlistedCommands = 'Deny';
-  // The agents already record this container's shell commands. Recording the arguments of violations too lets the user
-  // allow a command that learning missed.
+  // If learning recorded shell commands for this container, record the arguments of its violations too. The user can
+  // then see and allow a shell command that learning missed.
   const hasTexts = observed.some(({ commands, textVaries }) => commands !== undefined || textVaries === true);
   if (hasTexts) result.violationArguments ??= 'Record';
-  // Without `drift: Deny`, a program could rename its file to a path in `allowedInScripts`, and gain that path's
-  // rights.
+  // Without `drift: Deny`, a program could move its own file to a path in `allowedInScripts`. It could then start every
+  // program in that list.
   result.drift = 'Deny';
-  // `drift: Deny` also denies libraries from outside the image. Older agents do not learn those, so they stay allowed.
+  // `drift: Deny` also denies libraries that are not from the image, unless they are listed. Older agents do not learn
+  // libraries, so none would be listed. In that case, allow all libraries to keep the workload running.
   if (!wereLoadsLearned(observations) && !isEnabled(rules, 'libraries')) result.libraries = 'Allow';
   return result;
 }
@@ -447,8 +453,8 @@ function isListable(entry: AllowedCommand): boolean {
 }
 
 /**
- * Returns the entry of `allowedCommands` for the command of a probe or a hook. If the command is too long for the
- * kernel to compare in full, the entry has only its first arguments, and allows any further ones.
+ * Returns the entry of `allowedCommands` that allows the command of a probe or a hook. If the command is too long for
+ * the kernel to compare, the entry lists only the first arguments, and allows any arguments after them.
  */
 export function toHandlerEntry(command: readonly string[]): AllowedCommand {
   const prefixes = Array.from({ length: MAX_PREFIX_ARGUMENTS }, (_, dropped) => ({

@@ -28,7 +28,8 @@ export interface Replay {
   /** The learned execs that the policy would deny. */
   readonly denials: readonly string[];
   /**
-   * Notes on what the policy allows for files from outside the image, and on what it leaves unchecked or leaves out.
+   * Notes that say which files from outside the image the policy allows, which checks it leaves off, and which learned
+   * programs it does not list.
    */
   readonly notes: readonly string[];
   /** A note for each program that the container wrote itself. It says whether the policy allows it, and how it ran. */
@@ -103,8 +104,8 @@ function replayExecs(
     ({ executablePath: path, loadedAs }) => loadedAs !== undefined || needed.has(path) || listed.has(path),
   );
 
-  // A file that the container wrote and ran once, long after its start, is denied on purpose. It gets a note of its own
-  // instead of being reported as a learned exec that the policy would break.
+  // A file that the container wrote and ran only once, long after its start, may be an attacker's. The policy denies it
+  // on purpose. So add a note that says this, instead of the usual warning that a learned exec would be denied.
   const strays = new Set<string>();
   for (const stray of isEnabled(rules, 'drift') ? findStrayFiles(observations) : []) {
     const path = stray.executablePath;
@@ -125,7 +126,7 @@ function replayExecs(
   }
 }
 
-/** Adds notes on the entries that the promotion adds for files which are not from the image. */
+/** Promotion adds paths to lists such as `allowedDrift`, for files that are not from the image. Adds notes on them. */
 function reviewAdditions(
   { name, learnedRules, rules, observations }: ReplayedContainer,
   findings: Findings,
@@ -177,10 +178,12 @@ function reviewUnlisted({ name, learnedRules, proposal }: ReplayedContainer, fin
 }
 
 /**
- * Returns a container's observations without the calls that only `kubectl exec` caused. An observation with no other
- * call is dropped, unless it holds the container's loaded libraries.
- * A probe can name its program through a symbolic link, so its file may be unknown. Any program that the runtime
- * started may then be that probe, so each such call gets the commands of all those probes.
+ * Returns a container's observations without the calls that only `kubectl exec` caused. If no call of a program
+ * remains, its observation is dropped, unless that observation also holds the container's loaded libraries.
+ *
+ * A probe can name its program through a symbolic link, so it may be unknown which file the probe runs. Any program
+ * that the container runtime started could be that file. So the commands of such probes are attached to every call by
+ * the runtime.
  */
 function withoutPersonal(
   proposal: WorkloadPolicyProposal,
@@ -207,7 +210,7 @@ function withoutPersonal(
 }
 
 /**
- * Returns a clause that says how often a file ran, how long after the container's start, and who started it.
+ * Describes how a file ran, such as "it ran once, while the container was starting, started by /bin/sh".
  * @param runs the observations of the files that one path or pattern allows. It is empty for a script's interpreter,
  * which the kernel loads without a separate exec.
  * @param all all observations of the container

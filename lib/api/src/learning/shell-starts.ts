@@ -21,7 +21,7 @@ const CHILD_MS = 5_000;
  * recorded.
  */
 export interface ShellStart extends RecordedExec {
-  /** The action of the violation, if this start is known from a violation. */
+  /** The violation's `action`, `monitor` or `protect`. It is absent if the shell is not known from a violation. */
   readonly action?: ViolationAction;
   readonly count: number;
   /** The time of the first start, in RFC 3339 format. */
@@ -53,7 +53,8 @@ export function findLearnedStarts(
       callers?.some((each) => each.caller === path && each.outside === outside),
     );
     for (const { command, count, firstSeen, lastSeen } of samplesOf(call, shell)) {
-      // A recorded shell command already names its programs, so only files that the container wrote are listed with it.
+      // Choose which of the shell's children to show. If the shell command was recorded, the user can read the programs
+      // in it. Then show only the children whose files the container wrote.
       const shown = children.filter(({ fileState }) => command === undefined || isChanged(fileState));
       const exec: Writable<RecordedExec> = {
         containerName: container,
@@ -84,8 +85,8 @@ interface Sample extends Times {
 }
 
 /**
- * Returns the count and the times of each command with which one caller started a shell. Older agents did not count by
- * command, so their commands get the totals of the shell.
+ * Returns how often and when one caller ran each of its shell commands. Older agents did not count single commands. A
+ * command from such an agent gets the count and the times of all starts of that shell.
  */
 function samplesOf({ caller, outside, commands }: Call, shell: Observation): readonly Sample[] {
   const { count, firstSeen, lastSeen, shellStarts = [] } = shell;
@@ -121,7 +122,10 @@ function timesOf(record: ViolationRecord): Times {
   return { firstSeen: record.firstObservedTimestamp, lastSeen: record.lastObservedTimestamp };
 }
 
-/** Whether a program started just after a shell. Only the first and the last start of each are known and compared. */
+/**
+ * Whether a program started just after a shell, so that the shell may have started it. Only the first and the last
+ * start are recorded for each of the two, so only those times are compared.
+ */
 function follows(child: Times, shell: Times): boolean {
   const childTimes = [child.firstSeen, child.lastSeen].map((time) => Date.parse(time));
   return [shell.firstSeen, shell.lastSeen].some((time) =>

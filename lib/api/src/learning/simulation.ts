@@ -26,15 +26,15 @@ import type { Writable } from '../base/writable.ts';
 export interface CountedExec extends RecordedExec, RecordedContainer {
   readonly occurrences: number;
   /**
-   * The different callers and arguments with which the program was started. `occurrences` is their total, so if one of
-   * them violates the policy, all occurrences count as violations.
+   * The distinct combinations of caller and arguments with which the program was started. They are not counted
+   * separately. So if one combination violates the policy, all `occurrences` count as violations.
    */
   readonly calls?: readonly RecordedCall[];
 }
 
 /**
- * An exec with the policy's decision. The fields for its workload and image are set only if an exception for that
- * workload or image applies.
+ * A recorded exec, and whether the policy would allow it. The exec's workload is set only if an exception for a
+ * workload applies to it. Its image is set only if an exception for an image applies.
  */
 export interface SimulatedExec extends CountedExec {
   readonly decision: Decision;
@@ -49,7 +49,8 @@ export interface Simulation {
 }
 
 /**
- * Decides recorded execs under a policy as it applies at `nowMs`. Execs that the rules cannot distinguish are merged.
+ * Decides whether a policy would allow each recorded exec at the time `nowMs`. Execs are merged into one result if they
+ * differ only in facts that the rules ignore, such as the pod's name.
  */
 export function simulate(policy: WrittenRules, recorded: Iterable<CountedExec>, nowMs: number): Simulation {
   const rulesBySubject = new Map<string, EffectiveRules>();
@@ -83,7 +84,10 @@ export function simulate(policy: WrittenRules, recorded: Iterable<CountedExec>, 
   return { execs, passing: total(false), violating: total(true) };
 }
 
-/** Returns an exec without the facts that the rules ignore, so that execs which differ only in those can be merged. */
+/**
+ * Removes the fields of an exec that the rules ignore, such as the pod's name. Execs that differ only in those fields
+ * then become equal, and can be merged.
+ */
 function withDecidingFacts(given: CountedExec, { executables, exceptions }: EffectiveRules): CountedExec {
   const { podName: _podName, ...exec } = given;
   if (!hasConditions(executables)) {
@@ -107,8 +111,8 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
     const exec: Writable<CountedExec> = { containerName, executablePath, occurrences };
     if (record.reason !== undefined) exec.reason = record.reason;
     if (record.foreignRoot === true) exec.foreignRoot = true;
-    // These fields are copied even if their values come from a newer release. Without them, the exec would be decided
-    // as if it were an ordinary one.
+    // Copy these two fields even if a newer release wrote values that this one does not know. If they were dropped, the
+    // exec would look like an ordinary program, and could get the wrong decision.
     if (record.fileState !== undefined) exec.fileState = record.fileState;
     if (record.loadedAs !== undefined) exec.loadedAs = record.loadedAs;
     return { ...exec, ...toFileFacts(record), ...toRecordedCall(record), ...toRecordScope(record) };
@@ -133,8 +137,8 @@ export function toRecordScope({ podName, workloadKind, workloadName, image }: Pl
 }
 
 /**
- * Returns the execs that a proposal has learned, for {@link simulate}. A listed path without an observation counts
- * once. `podSpec` supplies the commands of probes and hooks.
+ * Returns the execs that a proposal has learned, as input for {@link simulate}. If a path on the allow-list has no
+ * observation, it counts as one exec. The commands of probes and hooks are taken from `podSpec`.
  */
 export function execsOfProposal(proposal: WorkloadPolicyProposal, podSpec?: unknown): CountedExec[] {
   const observations = observationsOfRules(proposal);

@@ -31,8 +31,8 @@ export function lookedUpInVolume(path: ExecutablePath): LookedUpPath {
 }
 
 /**
- * Whether a list allows the path. An entry with the kubelet's timestamped directory allows that file under any
- * timestamp.
+ * Whether an allow-list contains the path. A listed path may contain the kubelet's timestamped directory, as in
+ * `/config/..2026_01_02_03_04_05.1/run`. It then also allows the same file under any other timestamp.
  */
 export function isListed(allowed: readonly ExecutablePath[], { path, shortened }: LookedUpPath): boolean {
   if (allowed.includes(path)) return true;

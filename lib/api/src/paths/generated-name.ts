@@ -20,9 +20,9 @@ const TEMPORARY = new RegExp(
   'gi',
 );
 /**
- * Matches the random end of a directory name from `mktemp -d NAME.XXXXXX`. Only its length is checked, because one
- * random suffix in ten looks like a word. A needless wildcard adds little risk, because the container can already write
- * to the directory.
+ * Matches the random end of a directory name from `mktemp -d NAME.XXXXXX`. The suffix need not look random, because one
+ * random suffix in ten looks like a word. If an ordinary name matches by mistake, it gets a needless wildcard. That
+ * adds little risk, because the container can already write to the directory.
  */
 const TEMPLATE_SUFFIX = /(?<=[^.]\.)(?:[A-Za-z0-9]{6}|[A-Za-z0-9]{10})$/;
 /** Matches ordinary words in camel case, which may end with an acronym or a number, and so are not random. */
@@ -34,10 +34,11 @@ const WORDS = /^[A-Z]?[a-z]+(?:[A-Z][a-z]{2,})*(?:[A-Z]{3,}|\d{1,3})?$/;
 const GIT_HOOK = /^(?<root>(?:\/[^/]+)+?)(?<owner>\/[^/]+)?\/[^/]+\.git(?<hook>\/hooks\/.+)$/;
 
 /**
- * Suggests a pattern for a path in which a part is generated, such as `/tmp/build123456/run`, so that the next name
+ * Suggests a pattern for a path that has a generated part, such as `/tmp/build123456/run`, so that the next name
  * matches too. Returns undefined if no part looks generated, or if no valid and narrow pattern exists.
- * @param file `isCreated` means that the container wrote the file. `hasSiblings` means that other files in its
- * generated directory are needed too. With `isOnWritableVolume`, its directories are treated as temporary ones.
+ * @param file `isCreated` means that the container wrote the file. `hasSiblings` means that the pattern must also match
+ * other files in the same generated directory. `isOnWritableVolume` means that the container may have created the
+ * file's directories, so their names are checked like those in `/tmp`.
  */
 export function generatedPattern(
   path: ExecutablePath,
@@ -51,7 +52,8 @@ export function generatedPattern(
   if (forHook !== undefined) return forHook;
   let directory = '';
   const names = seen.split('/').map((name, index, all) => {
-    // The top-level directory is the volume's mount point or lies above it, so the container did not create it.
+    // Decide whether the container may have created this component of the path. On a writable volume, that holds for
+    // every directory except the top-level one, which is the mount point or lies above it.
     const isWritten =
       index === all.length - 1 ? file.isCreated : file.isOnWritableVolume === true && index > 1;
     const isTemporary = isWritten || TEMPORARY_DIRECTORY.test(directory);

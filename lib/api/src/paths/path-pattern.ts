@@ -22,7 +22,7 @@ export const PATTERN_LIMITS = {
   shapesPerDirectory: 16,
 } as const;
 
-/** The BPF program identifies a directory by its length and this many final bytes. */
+/** The BPF program looks up a pattern's directory by the length of its path and by this many bytes from its end. */
 export const DIRECTORY_TAIL_BYTES = 8;
 const SUBTREE = '**';
 const PLAIN_ASCII = /^[ -[\]-~]*$/;

@@ -12,7 +12,10 @@ export interface RuntimeSetting {
 }
 
 const NRI_SINCE = { containerd: [2, 0], 'cri-o': [1, 30] } as const;
-/** The first version of each runtime that has NRI's default validator. See {@link hasValidator}. */
+/**
+ * The first version of each container runtime that has NRI's "default validator". That feature can keep containers from
+ * starting while the agent is disconnected.
+ */
 export const VALIDATOR_SINCE = { containerd: [2, 2], 'cri-o': [1, 35] } as const;
 
 const NRI_SETTINGS = {

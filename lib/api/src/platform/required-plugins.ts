@@ -21,7 +21,10 @@ export interface PluginRequirement {
   readonly plugins: readonly string[] | undefined;
 }
 
-/** Reads the most specific annotation for a container: its own, then `/pod`, then the unscoped one. */
+/**
+ * Returns the NRI plugins that a pod's annotations require for a container. The most specific annotation wins: first
+ * the key that ends in `/container.NAME`, then the key that ends in `/pod`, then the key without a suffix.
+ */
 export function pluginRequirement(
   annotations: ReadonlyMap<string, string>,
   container: string,

@@ -46,7 +46,10 @@ export interface SelectedContainer extends ExceptionSubject {
 export const POLICY_ROLES = ['named', 'default', 'namespace', 'cluster', 'trial'] as const;
 export type PolicyRole = (typeof POLICY_ROLES)[number];
 
-/** Maps each role to the field of {@link NamespacePolicies} that holds the policy with that role. */
+/**
+ * The ways in which a policy can apply to a pod that does not name it, such as `cluster` for the cluster policy. Each
+ * is mapped to the field of {@link NamespacePolicies} that holds that policy.
+ */
 export const IMPLICIT_ROLES = {
   default: 'namespaceDefault',
   namespace: 'namespaceWide',
@@ -69,8 +72,9 @@ export interface PolicySelection<P = WorkloadPolicy> {
    */
   readonly isExempt: boolean;
   /**
-   * Set if the pod's policy label is invalid or names a policy that does not exist. The agent then refuses to start new
-   * containers of the pod. For containers that already run, `applied` lacks the named policy.
+   * Set if the pod's policy label is invalid, or names a policy that does not exist. The agent then keeps new
+   * containers of the pod from starting. Containers that already run get only the other policies, which are in
+   * `applied`.
    */
   readonly unresolved?: Extract<PolicyBinding, { kind: 'policy' | 'invalid' }>;
   /** Whether the container must be kept from starting if the agent cannot apply any of its policies. */
@@ -133,9 +137,10 @@ export function isStaticPod(annotations: ReadonlyMap<string, string>): boolean {
 }
 
 /**
- * Returns the name and role of each policy that restricts a container, in the order of {@link POLICY_ROLES}.
- * @param named the policy that the pod's label names. Pass a missing policy with `isRestricting: true`, so that the
- * namespace's default policy does not take its place.
+ * Returns the policies that restrict a container, in the order of {@link POLICY_ROLES}. Each has its name and its
+ * `role`, which says why it applies, such as `named` for the policy in the pod's label.
+ * @param named the policy that the pod's label names. If that policy does not exist, pass `isRestricting: true`.
+ * Otherwise the namespace's policy with `namespaceDefault` would take its place.
  */
 export function selectRoles(
   container: string,
@@ -182,15 +187,16 @@ export function selectPolicies<P extends Selectable = WorkloadPolicy>(
     name: labelled?.metadata.name ?? '',
     isRestricting: labelled === undefined || isRestricted(labelled.spec, container),
   };
-  // A node needs its static and host-network pods to become ready. So only a policy that such a pod names in its label
-  // may keep the pod from starting.
+  // The agent can keep a container from starting if it cannot enforce a policy. But a node may need its static and
+  // host-network pods to become ready. So such a pod is blocked only for a policy that the pod names in its own label.
   const isEssential = subject.isStatic === true || subject.hostNetwork === true;
   const applied = selectRoles(container, isLabelled ? label : undefined, implicit).flatMap(({ role }) => {
     const policy = role === 'named' ? labelled : implicit[IMPLICIT_ROLES[role]];
     if (policy === undefined) return [];
     const rules = resolveRules(policy.spec, subject, nowMs ?? AFTER_ALL_ENDS);
-    // Whether the container may be refused depends on the mode after all temporary monitor mode has ended. If the
-    // container started without its policy during that time, it could not be protected afterwards.
+    // Decide whether the container must be kept from starting if the agent cannot enforce this policy. Temporary
+    // monitor mode is ignored for that decision. If the container started without its policy during that time, it would
+    // stay unprotected after protect mode returns.
     const lasting = resolveRules(policy.spec, subject, AFTER_ALL_ENDS);
     const isRefusable = role === 'named' || (!isEssential && lasting.mode === 'protect');
     return [{ role, policy, rules, mode: rules.mode, isRefusable }];

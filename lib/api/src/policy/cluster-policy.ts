@@ -41,8 +41,9 @@ export interface LabelledNamespace {
 }
 
 /**
- * Returns the cluster policies that select a namespace, by descending priority and then by name. Only the first one
- * applies. `kube-system` and `exemptNamespaces` are selected only by a selector that lists their names.
+ * Returns the cluster policies that select a namespace, by descending priority and then by name. Only the first policy
+ * in the result applies. A policy selects `kube-system` or one of `exemptNamespaces` only if its selector lists that
+ * namespace by name.
  */
 export function selectClusterPolicies(
   policies: readonly ClusterWorkloadPolicy[],
@@ -152,8 +153,9 @@ export function distinctNamespaces(policy: ClusterWorkloadPolicy): ReadonlySet<s
 }
 
 /**
- * Returns those of {@link distinctNamespaces} whose rules an edit may have changed. Callers can then skip the rest,
- * because most edits concern only one of hundreds of namespaces.
+ * Returns the namespaces whose copy of a cluster policy an edit may have changed, in the form of
+ * {@link distinctNamespaces}. Most edits concern only one of hundreds of namespaces, so callers save work by skipping
+ * the others.
  */
 export function editedNamespaces(
   policy: ClusterWorkloadPolicy,
@@ -167,7 +169,10 @@ export function editedNamespaces(
   return new Set([...all.union(distinctNamespaces(previous))].filter(isEdited));
 }
 
-/** Groups the exceptions by namespace. The rules that all namespaces share are under {@link WITHOUT_EXCEPTIONS}. */
+/**
+ * Groups a cluster policy's exceptions by the namespace that they name. The policy's own rules, and the exceptions that
+ * name no namespace, are under the key {@link WITHOUT_EXCEPTIONS}.
+ */
 function rulesByNamespace({ spec }: ClusterWorkloadPolicy): ReadonlyMap<string, unknown> {
   const parts = [
     { executables: spec.executables, ofTrial: spec.trial?.executables },
@@ -188,7 +193,10 @@ export function readClusterPolicy(
   return finishSteps(checkLimits(parseClusterWorkloadPolicy(input), previous));
 }
 
-/** Does the same as {@link readClusterPolicy}, but in steps, so that a server can answer other requests in between. */
+/**
+ * Returns the same as {@link readClusterPolicy}. The generator yields regularly, so that a server can answer other
+ * requests in between.
+ */
 export function* readClusterInSteps(
   input: unknown,
   previous?: ClusterWorkloadPolicy,
@@ -212,8 +220,8 @@ function* checkLimits(
 }
 
 /**
- * Returns the reason why the temporary exceptions of a cluster policy are ignored, in all namespaces or in one of them.
- * Returns undefined if they are in effect everywhere.
+ * Checks whether the temporary exceptions of a cluster policy are in effect in every namespace. If they are ignored in
+ * any namespace, returns the reason. Otherwise returns undefined.
  */
 export function findTemporaryProblem(policy: ClusterWorkloadPolicy): string | undefined {
   if (policy.exceptionProblem !== undefined) return policy.exceptionProblem;

@@ -7,7 +7,10 @@ import { selectAmong, type SelectedContainer } from './applied-policies.ts';
 import { decidePath } from './matcher.ts';
 import { withSettings, type EffectiveRules } from './effective-rules.ts';
 
-/** The container name for which a policy is given {@link DEBUG_SETTINGS}, so that `kubectl debug` works. */
+/**
+ * The name to give a `kubectl debug` container. For a container of this name, the user adds {@link DEBUG_SETTINGS} to
+ * the pod's policies, which allows every path.
+ */
 export const DEBUG_CONTAINER = 'debug';
 export const DEBUG_SETTINGS: Settings = { allowedPatterns: ['/**' as PathPattern] };
 /** An example of the container names that `kubectl debug` generates. */
@@ -23,11 +26,11 @@ export const EVIDENCE_CONTAINER = 'evidence';
 export type DebugAccess =
   | { readonly kind: 'open' }
   /**
-   * A debug container works if it is named {@link DEBUG_CONTAINER}, and if each of `policies` first gets
-   * {@link DEBUG_SETTINGS} for that container.
+   * `kubectl debug` works after two preparations. Each of `policies` must get the rules {@link DEBUG_SETTINGS} for the
+   * container name {@link DEBUG_CONTAINER}, and the debug container must have that name.
    */
   | { readonly kind: 'named'; readonly policies: readonly WorkloadPolicy[] }
-  /** This policy would deny the debug container's shell or tools even with {@link DEBUG_SETTINGS}. */
+  /** `kubectl debug` cannot work. This policy would deny the shell or its tools even if every path were allowed. */
   | { readonly kind: 'closed'; readonly policy: string };
 
 /** Finds what must change in a pod's policies so that `kubectl debug --image=busybox` gets a working shell. */
@@ -47,8 +50,9 @@ export function findDebugAccess(
 }
 
 /**
- * Whether the rules let a debug container start a shell, and let that shell start a tool. The shell is the container's
- * first program, to which `kubectl debug` attaches, so `unlistedCommands` does not apply to it.
+ * Whether the rules let a `kubectl debug` container start a shell, and let that shell start a tool. The shell is
+ * checked as the container's first program, because `kubectl debug` attaches to that program instead of making an exec.
+ * So `unlistedCommands` does not apply to the shell.
  */
 function runsShell(rules: EffectiveRules): boolean {
   return [

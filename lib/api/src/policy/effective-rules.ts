@@ -36,10 +36,13 @@ export interface RuleSubject extends Omit<ExceptionSubject, 'nowMs'> {
 export interface EffectiveRules {
   readonly container: string;
   /**
-   * Whether the policy checks the container's execs. False if it has no rules for it and allows unlisted containers.
+   * Whether the policy checks the container's execs. It is false if the policy has no rules for the container, and
+   * `unlistedContainers` allows such containers.
    */
   readonly isRestricted: boolean;
-  /** The lists and settings for the container. If there are none and `isRestricted` is true, no program is allowed. */
+  /**
+   * The container's allow-list and other rules. If this is undefined and `isRestricted` is true, no program may run.
+   */
   readonly executables: ExecutableRules | undefined;
   /** The mode in force, after applying the container's own mode, the exceptions and `allowPodMonitorUntil`. */
   readonly mode: PolicyMode;
@@ -58,7 +61,10 @@ export function resolveRules(spec: WrittenRules, subject: RuleSubject, nowMs: nu
   return finishSteps(resolveInSteps(spec, subject, nowMs));
 }
 
-/** Does the same as {@link resolveRules}, but in steps, so that a server can answer other requests in between. */
+/**
+ * Returns the same as {@link resolveRules}. The generator yields regularly, so that a server can answer other requests
+ * in between.
+ */
 export function* resolveInSteps(
   spec: WrittenRules,
   subject: RuleSubject,
@@ -92,7 +98,7 @@ export function withSettings(rules: EffectiveRules, added: Settings): EffectiveR
   return { ...rules, isRestricted: true, executables };
 }
 
-/** Wraps settings as the rules of a policy in protect mode that has no exceptions. */
+/** Converts a container's `executables` into the effective rules of a policy in protect mode that has no exceptions. */
 export function toProtectingRules(executables: ExecutableRules): EffectiveRules {
   return {
     container: '',

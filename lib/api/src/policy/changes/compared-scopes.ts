@@ -52,9 +52,9 @@ export function isOverriding({ mode, executables }: PolicyException): boolean {
 }
 
 /**
- * Yields each combination of workload and image whose rules the changed exceptions can affect, without repeats. It does
- * not yield the combination that has neither a workload nor an image.
- * @param all the exceptions of both versions of the policy
+ * Yields each combination of a workload and an image whose rules the `changed` exceptions can affect. Each combination
+ * is yielded once, and has a workload, an image or both.
+ * @param all the exceptions of the old and of the new version of the policy
  */
 export function* listScopes(
   changed: readonly PolicyException[],

@@ -16,9 +16,10 @@ const SHOWN_CHARACTERS = 60;
 const LOADER = /\/ld-[^/]*$/;
 
 /**
- * Yields a warning for each way in which the rules on callers and arguments protect less than they appear to.
- * @param own the settings as they are written for the container
- * @param merged the same settings, merged with `defaultRules` if the container has `extendsDefault`
+ * Yields a warning for each way in which rules such as `shells: Deny` or `allowedInScripts` protect less than they
+ * appear to.
+ * @param own the rules as they are written for the container
+ * @param merged the same rules, merged with `defaultRules` if the container has `extendsDefault`
  */
 export function* conditionWarnings(own: Settings, merged: Settings | undefined): Generator<string> {
   yield* restrictedProgramWarnings(own, merged);
@@ -36,8 +37,8 @@ export function* conditionWarnings(own: Settings, merged: Settings | undefined):
 /** Yields a warning for each way in which an attacker could get around `allowedInScripts`. */
 function* restrictedProgramWarnings(own: Settings, merged: Settings | undefined): Generator<string> {
   const restricted = entriesOf(merged, 'allowedInScripts');
-  // Warn only if the container's own settings cause the weakness. If it inherits the settings, the same warning is
-  // already printed for `defaultRules`.
+  // Warn only if the container's own rules cause the weakness. If the container only inherits it from `defaultRules`,
+  // the same warning is already printed for `defaultRules`.
   const isWeakenedBy = (name: 'drift' | 'imageFiles') =>
     restricted.length > 0 && (isEnabled(own, 'allowedInScripts') || own[name] !== undefined);
   if (isWeakenedBy('drift') && !isEnabled(merged, 'drift'))

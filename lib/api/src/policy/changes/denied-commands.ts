@@ -17,8 +17,9 @@ export function findNewlyDeniedCommands(
   nowMs: number,
 ): ViolationRecord[] {
   const { spec } = policy;
-  // `allowPodMonitorUntil` keeps pods with a certain label in monitor mode, but a violation does not record its pod's
-  // labels. So if the edit removes that field, assume that any violation with the action `monitor` is from such a pod.
+  // `allowPodMonitorUntil` keeps pods with a certain label in monitor mode. If the edit removes that field, those pods
+  // begin to deny. A violation does not record its pod's labels, so assume that every violation with the action
+  // `monitor` is from such a pod.
   const endsCanary =
     Date.parse(spec.allowPodMonitorUntil ?? '') > nowMs && next.allowPodMonitorUntil === undefined;
   return recordsOf(policy).filter((record) => {

@@ -85,7 +85,8 @@ export function describePodLosses(
 }
 
 /**
- * Does the same as {@link describePodLosses}, but in steps, so that the webhook can answer other requests in between.
+ * Returns the same as {@link describePodLosses}. The generator yields regularly, so that the webhook can answer other
+ * requests in between.
  */
 export function* findPodLosses(
   before: PodSituation,
@@ -112,7 +113,10 @@ export function describePolicyLosses(
   return finishSteps(findPolicyLosses(before, after, nowMs));
 }
 
-/** Does the same as {@link describePolicyLosses}, but in steps, so that the webhook can answer others in between. */
+/**
+ * Returns the same as {@link describePolicyLosses}. The generator yields regularly, so that the webhook can answer
+ * other requests in between.
+ */
 export function* findPolicyLosses(
   before: WorkloadPolicySpec,
   after: WorkloadPolicySpec,
@@ -218,7 +222,10 @@ class LossFinder {
     return this.comparisons > MAX_COMPARISONS;
   }
 
-  /** Describes the protection that one container loses under its policies. A temporary loss includes its end time. */
+  /**
+   * Describes the protection that one container loses when its policies change from `before` to `after`. If a loss is
+   * temporary, its description includes the end time.
+   */
   *find(
     before: readonly WrittenRules[],
     after: readonly WrittenRules[],
@@ -264,8 +271,9 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
   const isLost = (forbids: (settings: Settings | undefined) => boolean): boolean =>
     strength(after, forbids) < strength(before, forbids);
   const stopsDenying = isLost(() => true);
-  // If the container moves to monitor mode, the warning about that already says that nothing is denied any more. Then
-  // warn about an individual rule only if its violations are no longer even reported.
+  // `stopsDenying` means that the container moves to monitor mode. A separate warning then says that nothing is denied
+  // any more. To avoid repeating that for each rule, warn about a rule only if its violations are no longer even
+  // reported.
   const isOpened = (forbids: (settings: Settings | undefined) => boolean): boolean =>
     isLost(forbids) && (!stopsDenying || strength(after, forbids) === 0);
   const switches = SWITCH_NAMES.filter(
@@ -297,8 +305,8 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
 }
 
 /**
- * Returns a function that checks whether the settings keep the application from starting a path or pattern. They do if
- * the entry is in `allowedInScripts` or `denied`, or if nothing allows it.
+ * Returns a function that says whether a container's rules forbid the application to start a path or pattern. That is
+ * the case if the path is in `allowedInScripts` or `denied`, or if no rule allows it.
  */
 export function createRestrictionTest(settings: Settings | undefined): (entry: ListEntry) => boolean {
   const closed = new Set([...entriesOf(settings, 'allowedInScripts'), ...entriesOf(settings, 'denied')]);

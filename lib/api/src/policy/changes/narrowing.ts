@@ -1,6 +1,7 @@
-// Finds where an edit makes a policy's rules stricter. Monitor mode has not reported what the earlier rules allowed, so
-// the monitoring before such an edit does not show whether a workload is ready for the later rules. Changes of the
-// mode, and of whether arguments are recorded, do not count as stricter.
+// Finds the containers for which an edit makes a policy's rules stricter. This matters for deciding whether a workload
+// is ready for protect mode. Before the edit, monitor mode did not report the execs that are now forbidden, so that
+// time of monitoring does not count. A change of the mode, or of whether arguments are recorded, is not "stricter"
+// here.
 import { isDeepStrictEqual } from 'node:util';
 import type { Steps } from '../../base/steps.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
@@ -30,8 +31,8 @@ import { createRestrictionTest } from './losses.ts';
 import { OTHER_CONTAINERS } from './rule-changes.ts';
 
 /**
- * The most comparisons for one edit, which bounds the work that a tenant's policy can cause. An edit that changes each
- * of 1,000 exceptions stays below this limit.
+ * The most times that a container's old and new rules are compared for one edit of a policy. The limit bounds the work
+ * that a tenant can cause. Even an edit that changes 1,000 exceptions stays below it.
  */
 const MAX_COMPARISONS = 4_000;
 const DECIDING_SWITCHES = SWITCH_NAMES.filter((name) => SETTINGS[name].effect !== 'reports');
@@ -48,8 +49,9 @@ const EXEMPTING_LISTS: ReadonlySet<string> = new Set([
 /** The settings that decide which libraries a process may load, as opposed to which programs it may start. */
 const LOAD_SETTINGS: ReadonlySet<SettingName> = new Set(['libraries', 'memoryFiles', 'allowedLibraries']);
 /**
- * The settings that decide which files may run. Under `shells: Deny`, they do not change which shell commands are
- * reported, because that setting reports a shell command whether or not the shell's file is allowed.
+ * The fields of the rules that decide which files may run. If a container has `shells: Deny`, changing these fields
+ * does not change which shell commands are reported. That rule reports a shell command even if the shell's file is
+ * allowed.
  */
 const FILE_SETTINGS: ReadonlySet<SettingName> = new Set([
   'allowed',
@@ -60,11 +62,13 @@ const FILE_SETTINGS: ReadonlySet<SettingName> = new Set([
   'initFiles',
 ]);
 
-/** Selects containers by workload, image and name. A scope without any field selects every container. */
+/** Selects containers by their workload, image and name. If none of the three is set, it selects every container. */
 type Scope = Omit<ExceptionScope, 'namespace'>;
 
 export interface NarrowedScope extends Scope {
-  /** Set if the stricter rules report no shell command that the earlier rules did not already report. */
+  /**
+   * Set if the stricter rules make no difference to shell commands: they report only those that were reported before.
+   */
   readonly shellsUnaffected?: true;
 }
 
@@ -72,9 +76,11 @@ export interface NarrowedScope extends Scope {
 type Narrowing = 'nothing' | 'notShells' | 'shells';
 
 /**
- * Returns the scopes in which `after` may forbid an exec that `before` allowed, ignoring exceptions with an end time.
- * The result can be too wide: a removed entry counts even if a pattern or a placeholder still covers it, and an edit
- * that is too large to compare counts for every container.
+ * Returns the containers, selected by workload, image and name, in which `after` may forbid an exec that `before`
+ * allowed. Exceptions with an end time are ignored.
+ *
+ * The result can include too much. A removed path or command counts as stricter even if a pattern or a placeholder
+ * still allows it. If the edit is too large to compare, every container is returned.
  */
 export function* findNarrowedScopes(before: WrittenRules, after: WrittenRules): Steps<NarrowedScope[]> {
   const narrowed: NarrowedScope[] = [];
@@ -101,8 +107,9 @@ export function* findNarrowedScopes(before: WrittenRules, after: WrittenRules): 
 }
 
 /**
- * Returns the scope and end time of each temporary exception that allows more than the permanent rules of `spec`. Until
- * such an exception ends, monitor mode does not report what it allows.
+ * Finds the temporary exceptions that allow more than the permanent rules of `spec`. Monitor mode does not report what
+ * such an exception allows, so violations stay hidden until it ends. Returns each exception's end time, and the
+ * workload, image and container that it names.
  */
 export function* findHidingRules(
   exceptions: readonly PolicyException[],
@@ -143,8 +150,8 @@ function* listEditedScopes(before: WrittenRules, after: WrittenRules): Generator
   for (const { workload, image } of listScopes(changed, ordered))
     yield scopeOf({ workload: workload && toExceptedWorkload(workload), image });
 
-  // An exception that sets no restriction can only allow more. So such an exception makes the rules stricter only when
-  // it is removed or changed.
+  // Some exceptions only allow more, for example by adding a path. Adding such an exception cannot make the rules
+  // stricter, but removing or changing it can. So yield those of the earlier version that are not in the later one.
   const kept = new Set(later.map((each) => JSON.stringify(each)));
   for (const each of earlier) if (!canRestrict(each) && !kept.has(JSON.stringify(each))) yield scopeOf(each);
 }
@@ -153,7 +160,7 @@ function baseOf({ defaultRules, rulesByContainer, unlistedContainers }: WrittenR
   return [defaultRules, rulesByContainer, unlistedContainers];
 }
 
-/** Returns the exceptions that have settings and no end time, each without its `mode` and `reason`. */
+/** Returns the exceptions that change rules and have no end time. Their `mode` and `reason` are removed. */
 function listLastingRules({ exceptions = [] }: WrittenRules): PolicyException[] {
   return exceptions.flatMap(({ mode: _mode, reason: _reason, ...each }) =>
     each.until === undefined && each.executables !== undefined ? [each] : [],
@@ -222,11 +229,12 @@ function listStricterSettings(before: Settings, after: Settings): SettingName[] 
     return isEnabled(before, name) !== strictState && isEnabled(after, name) === strictState;
   });
   const [added, removed] = [findMissing(before, after), findMissing(after, before)];
-  // An explicit `memoryFiles: Deny` also denies executable shared memory, which the `Deny` that follows from
-  // `libraries` allows. So adding the explicit value is always stricter.
+  // `libraries: Deny` implies that memory files are denied, but still allows executable shared memory. An explicit
+  // `memoryFiles: Deny` denies that too, so adding it always makes the rules stricter.
   if (added.memoryFiles === 'Deny') stricter.push('memoryFiles');
   if (added.denied !== undefined) stricter.push('denied');
-  // Adding a file to `allowedInScripts` is stricter if the file was already allowed, and otherwise allows more.
+  // Adding a file to `allowedInScripts` is stricter if the application could start that file before. If the file was
+  // not allowed at all, adding it only allows more.
   if (added.allowedInScripts?.every(createRestrictionTest(before)) === false)
     stricter.push('allowedInScripts');
   const allowed = new Set<string>(after.allowed);

@@ -45,8 +45,8 @@ export function* pathWarnings(spec: WarnedSpec): Generator<string, undefined> {
 }
 
 /**
- * Returns up to `limit` warnings of {@link pathWarnings} that are not in `known`. It works in steps, so that a server
- * can answer other requests in between.
+ * Returns up to `limit` warnings of {@link pathWarnings} that are not in `known`. The generator yields regularly, so
+ * that a server can answer other requests in between.
  */
 export function* findPathWarnings(
   spec: WarnedSpec,
@@ -81,7 +81,10 @@ export function clusterPolicyWarnings(policy: ClusterWorkloadPolicy): readonly s
   return finishSteps(findClusterWarnings(policy, distinctNamespaces(policy)));
 }
 
-/** Returns the {@link pathWarnings} for a cluster policy's copies in the given namespaces, and works in steps. */
+/**
+ * Returns the {@link pathWarnings} for a cluster policy's copies in the given namespaces. The generator yields
+ * regularly, so that a server can answer other requests in between.
+ */
 export function* findClusterWarnings(
   policy: ClusterWorkloadPolicy,
   namespaces: Iterable<string>,
@@ -140,8 +143,9 @@ function findDropped({ executables: own }: ContainerRules, defaults: ContainerRu
       SWITCHES[name].effect === 'restricts' &&
       base?.[name] === SWITCHES[name].on &&
       own[name] === undefined &&
-      // If `memoryFiles` only follows from `libraries: Deny`, executable shared memory stays allowed. So a container
-      // that does not set `memoryFiles` itself loses an explicit `memoryFiles: Deny` of `defaultRules`.
+      // A container with `libraries: Deny` implicitly denies memory files too, but still allows executable shared
+      // memory. An explicit `memoryFiles: Deny` in `defaultRules` denies both. So it counts as dropped unless the
+      // container repeats it.
       (name === 'memoryFiles' || !isEnabled(own, name)),
   ).map((name) => `${name}: ${SWITCHES[name].on}`);
   const denied = new Set(own.denied);

@@ -58,7 +58,10 @@ export function compareWithProposal(
   return compareRules(resolveAll(spec, [], { workload }, AFTER_ALL_ENDS), proposed);
 }
 
-/** Computes the rules of each container that `spec` or `more` names, and those of {@link OTHER_CONTAINERS}. */
+/**
+ * Computes the rules of each container that `spec` names, and of each container name in `more`. The rules for all
+ * remaining containers are under the key {@link OTHER_CONTAINERS}.
+ */
 function resolveAll(
   spec: WrittenRules,
   more: readonly string[],
@@ -89,7 +92,10 @@ function listContainers(spec: WrittenRules, more: readonly string[]): ReadonlySe
   return new Set([...spec.rulesByContainer.keys(), ...more, OTHER_CONTAINERS]);
 }
 
-/** Whether two differences are equal, apart from their scopes, their times and the number of common paths. */
+/**
+ * Whether two differences between policies describe the same change of rules. Their workloads, images and times are
+ * ignored, and so is `common`, the number of unchanged paths.
+ */
 function isSameChange(one: PolicyDifference, other: PolicyDifference): boolean {
   const ignored = { common: 0, workload: undefined, image: undefined, from: undefined, until: undefined };
   return isDeepStrictEqual({ ...one, ...ignored }, { ...other, ...ignored });

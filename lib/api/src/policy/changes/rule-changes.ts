@@ -1,4 +1,4 @@
-// Compares and edits the rules of containers. Each edit returns new rules, or the reason why it is refused.
+// Compares and edits the rules of containers. An edit returns the new rules, or the reason why it cannot be made.
 import {
   type RulesByContainer,
   extendRules,
@@ -137,7 +137,10 @@ export type RulesRefusal =
 export interface RuleEntries {
   readonly paths?: readonly ExecutablePath[];
   readonly patterns?: readonly PathPattern[];
-  /** Entries for any of the lists. {@link allowEntries} also sets the on/off settings that are given here. */
+  /**
+   * Values to add to or remove from any list of the rules, such as `allowedLibraries`. {@link allowEntries} also
+   * applies on/off fields such as `drift` from here.
+   */
   readonly settings?: Settings;
 }
 
@@ -149,8 +152,10 @@ export type ChangedRules =
   | { readonly ok: false; readonly refusal: RulesRefusal };
 
 /**
- * Adds list entries and on/off settings to a container's rules. A container without rules of its own gets rules with
- * `extendsDefault`. If there are no `defaultRules` either, `missing` says whether to refuse or to add the container.
+ * Adds paths, patterns, commands and on/off fields such as `drift` to a container's rules. If the container has no
+ * rules of its own, it gets new rules with `extendsDefault`.
+ * @param missing what to do if the policy has neither rules for the container nor `defaultRules`: return an error
+ * (`refuse`), or `add` the container
  */
 export function allowEntries(
   rules: RulesByContainer,
@@ -164,8 +169,9 @@ export function allowEntries(
   const added = findMissing(effective.executables, toSettings(entries));
   const refusal = findExceededLimit(joinSettings(effective.executables, added), added);
   if (refusal !== undefined) return { ok: false, refusal };
-  // The API server fills in `otherMountNamespaces: deny` by default, so that value is ignored when a container's rules
-  // are merged with `defaultRules`. To make `deny` take effect, give the container its own copy of the default rules.
+  // The API server fills in `otherMountNamespaces: deny` by default. So a container with `extendsDefault` cannot use
+  // that value to override `defaultRules`: the merge ignores it. If the user asks for `deny`, copy the inherited rules
+  // into the container instead, so that no merge takes place.
   const base = added.otherMountNamespaces === 'deny' ? effective : entry;
   const extended = withExecutables(base, joinSettings(base.executables, added));
   return withEntry(rules, containerName, extended, describeChanged(added));
@@ -202,9 +208,12 @@ function describeChanged(settings: Settings): string[] {
 }
 
 /**
- * Removes list entries, and on/off settings that have the given value, from a container's rules. Removing `/config/run`
- * also removes `/config/..2026_01_02_03_04_05.1/run`, the kubelet's timestamped form, which allows the same file. If
- * the container inherits an entry that must be removed, it gets its own copy of `defaultRules` without that entry.
+ * Removes paths, patterns and commands from a container's rules. An on/off field such as `drift` is removed if it has
+ * the given value.
+ *
+ * Removing `/config/run` also removes `/config/..2026_01_02_03_04_05.1/run`, which is the kubelet's timestamped path of
+ * the same file. If the container inherits a path from `defaultRules`, it gets its own copy of those rules, and the
+ * path is removed from that copy.
  */
 export function denyEntries(
   rules: RulesByContainer,
@@ -223,8 +232,8 @@ export function denyEntries(
 }
 
 /**
- * Turns `extendsDefault` on or off for a container. When it is turned off, the container keeps a copy of what it
- * inherited.
+ * Turns `extendsDefault` on or off for a container. When it is turned off, the rules that the container inherited from
+ * `defaultRules` are copied into its own rules.
  */
 export function setExtendsDefault(
   rules: RulesByContainer,

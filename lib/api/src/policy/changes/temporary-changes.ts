@@ -54,7 +54,8 @@ export function describeTemporary(exception: PolicyException, ownNamespace: stri
 }
 
 /**
- * Returns the latest end time among the candidates that have the mode and all settings of `wanted`, if there are any.
+ * Returns the latest end time of those `candidates` that have the same mode as `wanted` and contain all its rules.
+ * Returns undefined if no candidate qualifies.
  */
 function findLastEnd(
   candidates: readonly PolicyException[] = [],

@@ -26,8 +26,8 @@ export class Authorships {
 
   /**
    * Returns who created an exception, and when.
-   * @param namespace the namespace of the policy. Authors are recorded under a hash of the original exception, which
-   * may include a `namespace` field that the cluster policy's copy has dropped.
+   * @param namespace the namespace of the policy. Authors are recorded under a hash of the exception. The copy of a
+   * cluster policy drops the `namespace` field of its exceptions, so that field is put back to get the original hash.
    */
   of(exception: PolicyException, namespace?: string): Authorship {
     const keys = [exceptionKey(exception)];

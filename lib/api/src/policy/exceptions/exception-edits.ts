@@ -1,5 +1,5 @@
-// Edits the list of a policy's exceptions. Each function returns a new list. Exceptions that have ended are kept unless
-// the list is full, because the controller removes them and records that in Events.
+// Edits the list of a policy's exceptions. Each function returns a new list. Exceptions that have ended stay in the
+// list unless it is full. Removing them is left to the controller, which records their end in Events.
 import { isDeepStrictEqual } from 'node:util';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { MAX_EXCEPTIONS, type PolicyException } from '../../resources/policy-exception.ts';
@@ -23,7 +23,10 @@ import { endUntilReady } from './until-ready.ts';
 
 type Exceptions = readonly PolicyException[];
 
-/** Whether an exception with the scope `outer` applies to every container to which one with `inner` applies. */
+/**
+ * Whether the exception `outer` applies to every container to which the exception `inner` applies. Only the namespace,
+ * workload, image and container that they name are compared.
+ */
 export function containsScope(outer: ExceptionScope, inner: ExceptionScope): boolean {
   if (outer.namespace !== undefined && outer.namespace !== inner.namespace) return false;
   if (outer.container !== undefined && outer.container !== inner.container) return false;
@@ -37,12 +40,18 @@ export function isSameScope(one: ExceptionScope, other: ExceptionScope): boolean
   return containsScope(one, other) && containsScope(other, one);
 }
 
-/** Returns the settings of an exception, without empty lists and without the default that the API server fills in. */
+/**
+ * Returns the rules that an exception adds. Empty lists are left out, and so is `otherMountNamespaces: deny`, which the
+ * API server fills in by default.
+ */
 export function settingsIn({ executables }: Pick<PolicyException, 'executables'>): Settings {
   return splitSettings(withoutServerDefault(executables)).rest;
 }
 
-/** Removes settings from the selected exceptions. An exception that is left with no settings and no mode is dropped. */
+/**
+ * Removes the given rules, such as allowed paths, from the selected exceptions. If an exception then has neither rules
+ * nor a mode, it is removed from the list.
+ */
 export function withdrawSettings(
   exceptions: Exceptions,
   settings: Settings,
@@ -64,11 +73,14 @@ export function withdrawSettings(
 }
 
 /**
- * Adds an exception to the list. If the list has one with the same scope and end time (and the same mode and reason,
- * where given), the new settings are merged into it.
+ * Adds an exception to the list. Two exceptions are "alike" here if they name the same namespace, workload, image and
+ * container.
  *
- * If the same settings are in an exception with the same scope but another end time, they are removed from there, so
- * that the new end time applies. The new exception inherits that exception's reason unless it has its own.
+ * If an alike exception has the same end time, the new rules are merged into it. Its mode and reason must match too, if
+ * the new exception has them.
+ *
+ * If an alike exception has another end time and already contains some of the new rules, those rules are removed from
+ * it, so that the new end time applies. The new exception takes over its reason, unless it has a reason of its own.
  */
 export function addException(
   exceptions: Exceptions,
@@ -85,8 +97,8 @@ export function addException(
   );
   const added = renewed?.reason === undefined ? given : { reason: renewed.reason, ...given };
   let others = withdrawSettings(exceptions, settings, isReplaced);
-  // Temporary exceptions are applied last, so their on/off settings would override the permanent ones that are being
-  // added. Remove those settings from the temporary exceptions.
+  // Temporary exceptions are applied after permanent ones. So an on/off field such as `drift` in a temporary exception
+  // would override the permanent value that is being added. Remove such fields from the temporary exceptions.
   for (const each of isTemporary(given) ? [] : others.filter(isTemporary).filter(isReplaced))
     others = withdrawSettings(others, switchesAmong(each.executables, settings), (one) => one === each);
 
@@ -103,7 +115,9 @@ export function addException(
   return others.with(others.indexOf(previous), { ...previous, executables });
 }
 
-/** Returns those on/off settings of `settings` that `others` also sets, to whatever value. */
+/**
+ * Returns the on/off fields of `settings`, such as `drift`, that `others` sets too. The two values need not be equal.
+ */
 function switchesAmong(settings: Settings = {}, others: Settings): Settings {
   const entries = Object.entries(settings);
   return Object.fromEntries(entries.filter(([name, value]) => typeof value === 'string' && name in others));
@@ -120,8 +134,8 @@ export function isTemporaryMonitor(exception: PolicyException): boolean {
 }
 
 /**
- * Switches a scope to monitor mode until `opening.until`, replacing any earlier such exception for the same scope.
- * Without `until`, it ends the scope's temporary monitor mode.
+ * Switches a namespace or a workload to monitor mode until `opening.until`. An earlier temporary switch of the same
+ * namespace or workload is replaced. If `until` is undefined, the temporary monitor mode is ended instead.
  */
 export function setTemporaryMonitor(
   exceptions: Exceptions,
@@ -139,12 +153,13 @@ export function setTemporaryMonitor(
 }
 
 /**
- * With the mode `monitor`, adds an exception that keeps a scope in monitor mode permanently. With `protect`, removes
- * the mode from such exceptions, and keeps their other settings.
+ * Sets the permanent mode of the containers that `scope` selects. For `monitor`, it adds an exception with that mode.
+ * For `protect`, it removes the mode from such exceptions, and keeps any rules that they add.
  */
 export function setScopeMode(given: Exceptions, scope: ExceptionScope, mode: PolicyMode): PolicyException[] {
-  // First remove the exception with which `protect --ready-after` keeps this scope in monitor mode, if there is one. A
-  // later run of that command would remove it, so it must not be mistaken for a permanent exception below.
+  // `protect --ready-after` may have added an exception that keeps the same containers in monitor mode. Remove it
+  // first. Otherwise the code below would take it for the permanent exception, and a later run of `protect` would
+  // delete it.
   const exceptions = endUntilReady(given, (each) => isSameScope(each, scope));
   const isExemption = (each: PolicyException) =>
     each.mode === 'monitor' && each.until === undefined && isSameScope(each, scope);

@@ -29,8 +29,8 @@ export function isEndAnnounced(
 }
 
 /**
- * Whether any container's rules change when the exception ends. They do not if the policy's own rules, or exceptions
- * that last longer, give the same mode and settings to all containers that it covers.
+ * Whether any container's rules or mode change when the exception ends. Nothing changes if the policy's own rules, or
+ * exceptions that last longer, already give the same rules and mode to every container that this exception covers.
  */
 export function changesRulesAtEnd(exception: PolicyException, spec: ExceptedPolicySpec): boolean {
   const outlasting = (spec.exceptions ?? []).filter(

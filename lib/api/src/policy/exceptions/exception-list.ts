@@ -46,8 +46,9 @@ export function listExceptions(
 }
 
 /**
- * Returns the new value of {@link GRANTED_BY_ANNOTATION} after `user` has changed a policy's exceptions, or undefined
- * if there is nothing to record. An unchanged exception keeps its recorded user, also when a trial is adopted.
+ * Returns the new value of {@link GRANTED_BY_ANNOTATION}, which records who wrote each exception, after `user` has
+ * edited a policy. Returns undefined if there is nothing to record. An unchanged exception keeps its author, even if it
+ * moves out of a trial that is adopted.
  */
 export function recordExceptionAuthors(
   before: { readonly exceptions: readonly PolicyException[]; readonly annotation: string | undefined },
