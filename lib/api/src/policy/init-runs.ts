@@ -6,13 +6,13 @@ import type { InitFile } from '../resources/file-state.ts';
 /** The times in a pod's status are cut to whole seconds, so the real time can be up to this much later. */
 const SECOND_MS = 1_000;
 /**
- * The time by which a process may have started before its container's `startedAt`. Container runtimes take that
- * timestamp after the start, and a busy node can be this slow.
+ * How much earlier than its container's `startedAt` a process may really have started. Container runtimes take that
+ * timestamp only after the start, and on a busy node the delay can be this long.
  */
 const START_LAG_MS = 2_000;
 /**
- * The most init containers, and the most volumes, that an {@link InitLayout} holds. Files that a later init container
- * writes do not count as files of an init container.
+ * The most init containers, and the most volumes, that are tracked for one pod. If a pod has more init containers,
+ * `initFiles: Allow` does not cover the files that the additional ones write.
  */
 const MAX_LAYOUT_ITEMS = 64;
 
@@ -57,8 +57,8 @@ export interface InitLayout {
 export interface InitVolume {
   readonly name: string;
   /**
-   * How many of `initContainers` start before the first sidecar that can write the volume. If there is no such sidecar,
-   * it is the number of all of them.
+   * The number of init containers that start before the first sidecar that can write this volume. If no sidecar can
+   * write the volume, this is the length of `initContainers`.
    */
   readonly beforeSidecar: number;
 }
@@ -73,7 +73,8 @@ export interface ContainerStart {
 }
 
 /**
- * The container starts of one pass through a pod's init containers. Later starts may be missing, but none in between.
+ * The start times of a pod's containers during one pass through its init containers. The list may end early, but it has
+ * no gaps: if it has a container, it also has those that started before.
  */
 export type InitRun = readonly ContainerStart[];
 
@@ -83,18 +84,23 @@ export interface Span {
   readonly untilMs: number;
 }
 
-/** The times that the kernel needs in order to decide which files a pod's init containers have written. */
+/**
+ * The periods in which only a pod's init containers could write its volumes. The kernel compares a file's change time
+ * with them, to decide whether an init container wrote the file.
+ */
 export interface InitTimes {
   /**
    * For each volume name, the spans of time in which only init containers could write the volume, the earliest first.
    * There is one span for each time that the pod ran its init containers.
    */
   readonly spans: ReadonlyMap<string, readonly Span[]>;
-  /** True if it is certain that the init containers have not run again since the last of `spans`. */
+  /**
+   * True if `spans` is known to be up to date, which means that the pod has not run its init containers again since.
+   */
   readonly isCurrent: boolean;
 }
 
-/** A pseudo container name for the start of a pod's main containers, after all of its init containers have finished. */
+/** Stands for all main containers of a pod in a list of container starts. No real container has an empty name. */
 const APPLICATION = '';
 
 export function readInitLayout(spec: InitSpec): InitLayout {
@@ -124,9 +130,9 @@ export function readInitLayout(spec: InitSpec): InitLayout {
 }
 
 /**
- * Reads from a pod's status when its containers started, up to the first init container that has not succeeded. A
- * restart overwrites a container's `startedAt`, so each container after the first is dated by the end of the init
- * container before it, which is the earliest time at which it can have started.
+ * Reads from a pod's status when its containers started, up to the first init container that has not succeeded. Only
+ * the first init container's `startedAt` is used, because a restart overwrites that field. Each later container gets
+ * the earliest time at which it can have started, which is when the preceding init container ended.
  */
 export function readStatusRun({ initContainers }: InitLayout, status: InitStatus): InitRun {
   const states = new Map(status.initContainerStatuses?.map(({ name, state }) => [name, state]));
@@ -154,9 +160,10 @@ export function readStatusRun({ initContainers }: InitLayout, status: InitStatus
 }
 
 /**
- * Returns the earliest time at which the init containers in a pod's status may have written a file. That is up to
- * {@link START_LAG_MS} before the first `startedAt`, but never while a container from before a restart of the pod was
- * still running. Returns undefined if the status does not show when all such containers had ended.
+ * Returns the earliest time at which a pod's init containers may have written a file. Normally that is
+ * {@link START_LAG_MS} before the first init container's `startedAt`. If the pod was restarted, the result is no
+ * earlier than the end of its previous containers, which could write files too. Returns undefined if that end is
+ * unknown.
  */
 export function readEarliestBegin(layout: InitLayout, status: InitStatus): number | undefined {
   const { initContainerStatuses = [], containerStatuses, ephemeralContainerStatuses = [] } = status;
@@ -176,16 +183,16 @@ export function readEarliestBegin(layout: InitLayout, status: InitStatus): numbe
       (times) => times !== undefined,
     );
     const previous = instances.find(({ startedAt }) => !(toMs(startedAt) >= startedMs));
-    // Check whether this container may have run before the pod was restarted. The init container's `restartCount` of 0
-    // does not rule that out, because the count starts again once a container and its logs have been removed.
+    // This container may have run before a restart of the pod if it, or the first init container, has been restarted.
+    // Check both counts, because a `restartCount` returns to 0 once a container and its logs have been removed.
     const mayHaveRunBefore = restartCount > 0 || first?.restartCount !== 0;
     if (previous !== undefined) {
       const endedMs = toMs(previous.finishedAt) + SECOND_MS;
       if (!(endedMs <= startedMs)) return undefined;
       beginMs = Math.max(beginMs, endedMs);
     } else if (mayHaveRunBefore && instances.length <= restartCount) {
-      // The status keeps only the last two instances of a container. An older instance may have been running before the
-      // pod was restarted, and it is unknown when that instance ended.
+      // The container has run more often than the status shows, because a status keeps only the last two runs. An older
+      // run may have overlapped with the init containers and written files, so no safe time can be returned.
       return undefined;
     }
   }
@@ -212,8 +219,8 @@ export function listOpeningContainers({ initContainers }: InitLayout): readonly 
 }
 
 /**
- * Returns the starts of the ephemeral containers that may have been running during a span. A container whose times are
- * missing counts as running from the beginning of the span.
+ * Returns the start times of the ephemeral containers (`kubectl debug`) that may have been running during the period
+ * `run`. If the status lacks a container's start time, the container is assumed to have run since the period began.
  */
 function findEphemeralStarts({ ephemeralContainerStatuses = [] }: InitStatus, run: Span): ContainerStart[] {
   const starts: ContainerStart[] = [];
@@ -230,7 +237,7 @@ function toMs(time: string | null | undefined): number {
   return Date.parse(time ?? '');
 }
 
-/** Returns the span from the earliest to the latest of the given container starts. */
+/** Returns the period from the first to the last container start in `run`. */
 export function spanOfRun(run: InitRun): Span {
   const times = run.map(({ atMs }) => atMs);
   return { fromMs: Math.min(...times), untilMs: Math.max(...times) };
@@ -254,11 +261,11 @@ export function isRunOver({ initContainers }: InitLayout, run: InitRun): boolean
 }
 
 /**
- * Returns the span of time in which only init containers could write a volume. It begins when the first init container
- * starts, and so after the runtime has relabelled the volume. It ends when another container starts that could write
- * the volume.
+ * Returns the period in which only init containers could write a volume. It begins when the first init container
+ * starts, and ends when any other container starts that could write the volume. The runtime relabels the volume before
+ * the period begins, so relabelled files are not mistaken for files of an init container.
  *
- * While the init containers are still running, the span ends at the start of the latest one. So an init container may
+ * While the init containers are still running, the period ends at the start of the latest one. So an init container may
  * run files that earlier init containers left, but not files that it writes itself.
  */
 export function findSpan({ initContainers }: InitLayout, volume: InitVolume, run: InitRun): Span {

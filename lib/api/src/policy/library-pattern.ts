@@ -11,8 +11,8 @@ import { isBroad } from '../paths/pattern-suggestion.ts';
 /** Matches a version in a file name, such as `1.2` or `-v3`. The digits in `lz4` and `x86_64` are not versions. */
 const VERSION = /\d+\.\d|(?<![a-z\d]|x86[_-])v?\d/i;
 /**
- * Matches the eight random characters that Python's `tempfile` appends to a prefix. It requires two digits, and a digit
- * before a letter, because the characters could otherwise be an ordinary word.
+ * Matches the eight random characters that Python's `tempfile` appends to a name, as in `lib_a3x9kq2m.so`. To avoid
+ * matching an ordinary word, the characters must include at least two digits, and a digit must be followed by a letter.
  */
 const MIXED_END = /(?<=[_.-])(?=[a-z\d_]{0,6}\d_?[a-z])(?=(?:[a-z_]{0,6}\d){2})[a-z\d_]{8}(?=\.[a-z]+$|$)/;
 /** Matches the hash by which a compiler names a module. The hash may follow a letter without a separator. */
@@ -27,11 +27,11 @@ const SHARED_DIRECTORY =
 
 export interface LibraryEntries {
   /**
-   * A path or pattern that matches this library, also if its generated name changes. Undefined if the whole name is
-   * generated, so that any such pattern would match the other libraries of the directory too.
+   * A path or pattern that matches only this library, even after the generated part of its name has changed. It is
+   * undefined if the whole name is generated, because a pattern would then match the directory's other libraries too.
    */
   readonly own: ExecutablePath | PathPattern | undefined;
-  /** A wider pattern that also matches the neighbouring libraries. Undefined if there is no valid wider pattern. */
+  /** A wider pattern that also matches the other libraries in the same directory, or undefined if none is valid. */
   readonly directory: PathPattern | undefined;
 }
 
@@ -70,8 +70,8 @@ export function findLibraryEntries(path: ExecutablePath, file: FileFacts): Libra
 
   const parent = names.slice(0, first);
   const subtree = names[first] === '*' ? [] : [...parent, names[first] ?? '', '**'];
-  // A random directory with a fixed file name suggests an unpacked archive. An archive can hold further libraries, so
-  // prefer the pattern for the whole directory.
+  // A fixed file name in a randomly named directory suggests that the application unpacked an archive there. The
+  // archive can hold further libraries, so prefer the pattern that covers the whole directory.
   const isRandom = (index: number) =>
     withTemporaryWildcard(given[index] ?? '', index === last ? 'file' : 'directory').includes('*');
   const isUnpacked = isRandom(first) && !isRandom(last);

@@ -5,7 +5,10 @@ import { isImplicit } from './applied-policies.ts';
 
 /** What is known about the symbolic links in a path. The kernel compares only resolved paths. */
 export interface Link {
-  /** The path to which the link resolves, as recorded violations show. A rule must list this path to match. */
+  /**
+   * The path to which the link resolves, if a recorded violation reveals it. A policy must list this path, because the
+   * kernel never sees the path of the link.
+   */
   readonly target?: ExecutablePath;
   /**
    * If `target` is unknown, the paths to which the link resolves in common images, the most likely first. Empty if the
@@ -34,9 +37,9 @@ export function recordsOf({ status }: WorkloadPolicy): readonly ViolationRecord[
 }
 
 /**
- * Guesses whether a path that a user typed, such as `/bin/sh`, is a symbolic link, from the resolved paths in the
- * policies' violations. `container` limits the search to one container. `podName` limits it to one pod, but only in
- * policies with `allPods` or `namespaceDefault`, whose pods can have unrelated images.
+ * Guesses whether a path that a user typed, such as `/bin/sh`, is a symbolic link. The evidence is the paths in the
+ * policies' violations, which the kernel has already resolved. If `container` is given, only its violations are used.
+ * `podName` does the same for one pod in a namespace-wide policy, whose other pods may run unrelated images.
  */
 export function followLink(
   path: string,
@@ -53,13 +56,15 @@ export function followLink(
   if (seen.includes(path)) return { possible: [] };
   const isSplit = seen.some((each) => MERGED.test(each));
   const isMerged = !isSplit && seen.some((each) => MOVED.test(each));
-  // `/sbin` and `/lib` can be links even where `/bin` is a real directory, so check the path's own directory.
+  // Find out whether the path's top directory, such as `/sbin`, may be a link into `/usr`. Each directory needs its own
+  // check, because `/sbin` and `/lib` can be links even where `/bin` is a real directory.
   const [directory] = MERGED.exec(path) ?? [];
   const mayBeLinked = directory !== undefined && !seen.some((each) => each.startsWith(directory));
   const twin = mayBeLinked ? [`/usr${path}`] : [];
   if (/^(?:\/usr)?\/bin\/sh$/.test(path)) {
     const shells = SHELLS.filter((each) => (MERGED.test(each) ? !isMerged : !isSplit));
-    // An image can contain bash although `sh` links to another shell, so a violation for bash does not show the target.
+    // Assume that `sh` links to a shell that appears in a violation. Ignore bash, because many images contain bash
+    // although their `sh` links to another shell.
     const shown = shells.find((each) => seen.includes(each) && !each.endsWith('/bash'));
     return toLink(shown, shells);
   }

@@ -36,18 +36,23 @@ import type { EffectiveRules } from './effective-rules.ts';
 
 /** The facts about who starts a program, and with which arguments. Only rules on callers and arguments use them. */
 export interface CallFacts {
-  /** Who makes the exec. If it is absent, the caller counts as an ordinary program that no list trusts. */
+  /**
+   * Who makes the exec. If this is absent, the caller is treated as an ordinary program of the container, which neither
+   * `allowedInScripts` nor `shellCallers` lists.
+   */
   readonly caller?: ExecCaller | undefined;
   /** The caller's file was changed or created in the container. */
   readonly callerChanged?: boolean | undefined;
   /**
-   * True if the caller is the multi-call `coreutils` binary, running as a tool such as `split` and not as a wrapper.
+   * True if the caller is the single `coreutils` binary that provides many tools, and it is acting as an ordinary tool
+   * such as `split`. It is not set if that binary is acting as a wrapper such as `env`.
    */
   readonly isCallerTool?: boolean | undefined;
   /** The calling process descends from a probe, a hook or `kubectl exec`. */
   readonly descendsFromRuntime?: boolean | undefined;
   /**
-   * True if the file has several hard links, and `argv[0]` may make it act as a shell or a wrapper, as with busybox.
+   * True if the file may be a shell or a wrapper although its name does not say so. That is assumed if the file has
+   * several hard links, as busybox often has, and `argv[0]` is a name such as `sh`.
    */
   readonly isStartedAsShell?: boolean | undefined;
   /** The arguments, including `argv[0]`. If they are absent, no entry of `allowedCommands` matches. */
@@ -55,7 +60,8 @@ export interface CallFacts {
 }
 
 /**
- * The facts of one exec that a decision needs. Without `fileState`, a regular file counts as unchanged from the image.
+ * The facts about one exec that are needed to decide it. If `fileState` is absent, a regular file is treated as an
+ * unchanged file of the image.
  */
 export interface ExecAttempt extends FileFacts, CallFacts {
   /** The file's path after the kernel has resolved all links. It is empty if the kernel could not resolve the path. */
@@ -67,7 +73,10 @@ export interface ExecAttempt extends FileFacts, CallFacts {
   readonly kind: ExecutableKind;
   /** Whether the task is in the mount namespace that the container was started in. */
   readonly mountNamespace: 'own' | 'other';
-  /** The file is on a mount of the host, and the task is in the container's or the host's mount namespace. */
+  /**
+   * True if the executed file is on a mount of the host. It is set only if the process is in the mount namespace of the
+   * container or of the host.
+   */
   readonly foreignRoot?: boolean;
 }
 
@@ -75,16 +84,19 @@ export type Decision =
   | { readonly outcome: 'allowed' }
   /** The policy does not name the container and allows unlisted containers. */
   | { readonly outcome: 'unrestricted' }
-  /** The exec is in another mount namespace, or of a host file, which the policy does not check. */
+  /** The policy skips this exec, because `otherMountNamespaces` or `foreignRoot` lets such execs run unchecked. */
   | { readonly outcome: 'unchecked' }
   | { readonly outcome: 'violation'; readonly action: ViolationAction; readonly reason: ViolationReason };
 
-/** One setting that was consulted for a decision. `holds` says whether the setting is on, or its list has a match. */
+/**
+ * Records that a decision looked at one field of `executables`, such as `drift` or `allowed`. `holds` is true if that
+ * field is switched on or, for a list, if one of its items matches the exec.
+ */
 export interface MatcherStep {
   readonly setting: SettingName;
   readonly holds: boolean;
   readonly pattern?: string;
-  /** Set if the list was searched for the caller's path, and not for the path of the file that is started. */
+  /** Set if the list was searched for the caller's path. Otherwise it was searched for the executed file's path. */
   readonly isOfCaller?: true;
 }
 
@@ -99,9 +111,9 @@ const REASON_BY_KIND = {
 } as const satisfies Record<Exclude<ExecutableKind, 'file'>, ViolationReason>;
 
 /**
- * Decides an exec exactly as the kernel program does.
+ * Decides whether the rules allow an exec, exactly as the kernel program does.
  * @param maxPathBytes the longest path that the kernel can compare, which is 508 before Linux 5.11
- * @param steps receives each setting that was consulted, in order
+ * @param steps receives a record of each field of `executables` that was consulted, in order
  */
 export function decide(
   rules: EffectiveRules,
@@ -163,7 +175,7 @@ export function toAttempt(path: ExecutablePath | undefined, facts: AttemptFacts 
   };
 }
 
-/** Decides the exec of a path. It is short for {@link decide} with the result of {@link toAttempt}. */
+/** Decides whether the rules allow an exec of the file at `path`. This is a shorthand for {@link decide}. */
 export function decidePath(
   rules: EffectiveRules,
   path: ExecutablePath | undefined,
@@ -181,21 +193,24 @@ export function isCovered(rules: ExecutableRules | undefined, path: ExecutablePa
 }
 
 /**
- * Answers questions about the rules for one exec, and records each setting that it consults as a {@link MatcherStep}.
- * The matching code reads the rules only through this interface, so that the record is complete.
+ * Answers questions about the rules for one exec, and records which fields of `executables` were consulted. The
+ * matching code reads the rules only through this interface, so an explanation of a decision can list every check.
  */
 interface Reader {
   isOn(setting: SwitchName): boolean;
-  /** Whether the setting is on or has entries. Unlike the other methods, this one records no step. */
+  /** Whether a field of `executables` is switched on or is a non-empty list. This check is not recorded. */
   has(setting: SettingName): boolean;
   lists(setting: ListName): boolean;
   /**
-   * Whether the rules allow mapping a memory file as shared, executable memory, as a JIT compiler does. If they do, the
-   * recorded step says that `memoryFiles` does not apply.
+   * Whether the rules allow mapping a memory file as shared, executable memory, as a JIT compiler does. If the answer
+   * is yes, this method records that `memoryFiles` did not apply to the exec.
    */
   sparesSharedMappings(): boolean;
   isShell(): boolean;
-  /** Whether the caller may start the programs in `allowedInScripts`, or (for `shellCallers`) may start a shell. */
+  /**
+   * Whether the caller is trusted to start the programs that a list protects. For `allowedInScripts` those are the
+   * listed programs, and for `shellCallers` they are the shells.
+   */
   trustsCaller(setting: CallerList): boolean;
   listsCommand(): boolean;
   listsShellCommand(): boolean;
@@ -230,8 +245,8 @@ function createReader(
       take({
         setting: 'allowedCommands',
         holds: (rules?.allowedCommands ?? []).some(
-          // The kernel looks a command up in the same map as paths, with one extra byte at each end. So it can match
-          // only a command that stays within the length limit for paths.
+          // The kernel cannot match a command that is longer than its limit for paths, because it keeps both in one
+          // map. The 2 is for the marker byte that it adds at each end of a command.
           (entry) => fitsCommand(entry, attempt) && commandBytes(entry.command) + 2 <= maxPathBytes,
         ),
       }),
@@ -249,7 +264,8 @@ function actsAsShell({ path, command = [], isStartedAsShell = false }: ExecAttem
   const file = new TextDecoder().decode(path);
   const [startedAs = ''] = command;
   if (!hasShellName(file, 'restricted')) return isStartedAsShell;
-  // The kernel does not read an `argv[0]` that exceeds the size limit, so such an exec counts as a shell.
+  // If `argv[0]` is too long, the kernel does not read it, and cannot tell whether busybox will act as a harmless tool.
+  // The kernel then treats the exec as the start of a shell.
   return commandBytes([startedAs]) > MAX_COMMAND_BYTES || !isHarmlessApplet(file, startedAs);
 }
 
@@ -281,7 +297,7 @@ export function isRestrictedPath(rules: Settings | undefined, path: ExecutablePa
   return findEntry(rules, 'allowedInScripts', toAttempt(path)) !== undefined;
 }
 
-/** Whether the rules have `shells: Deny`, and the file is one of the shells or wrappers that this setting covers. */
+/** Whether `shells: Deny` is set and covers this file, which is the case if the file is a known shell or wrapper. */
 export function isDeniedShell(rules: Settings | undefined, path: string): boolean {
   return isEnabled(rules, 'shells') && hasShellName(path, 'restricted');
 }
@@ -331,8 +347,8 @@ function match(
   const { kind, mountNamespace, foreignRoot = false, loadedAs = 'Program' } = attempt;
   const pathProblem = findPathProblem(attempt.path, maxPathBytes);
   const unlistable = findUnlistableReason(attempt) ?? pathProblem;
-  // The path of a deleted file can still be compared with the rules, because the kernel reports the path that the file
-  // had in the container.
+  // For a file that was deleted from the container, the kernel still reports the path that the file had. That path can
+  // be trusted, so it may be compared with lists such as `denied`.
   const isDeletedFromContainer = unlistable === 'Unlinked' && pathProblem === undefined && !foreignRoot;
   const isOwnPath = unlistable === undefined || isDeletedFromContainer;
 
@@ -342,7 +358,8 @@ function match(
   const checksShells = isProgram && rules.has('shells');
 
   if (checksDenied && kind !== 'memfd') {
-    // If the path is unresolved or too long, it cannot be compared with `denied`, so the exec must not pass.
+    // A path that is unresolved or too long cannot be compared with the `denied` list. The file might be on that list,
+    // so the exec is a violation.
     if (pathProblem !== undefined) return unlistable ?? pathProblem;
     if (rules.lists('denied')) return 'Denied';
   }
@@ -350,8 +367,9 @@ function match(
   if (unlistable !== undefined) {
     if (mountNamespace !== 'own' && rules.isOn('otherMountNamespaces')) return 'unchecked';
     if (foreignRoot && rules.isOn('foreignRoot')) return 'unchecked';
-    // A mount that does not belong to the container can give any path to a denied or restricted file. Rules that
-    // restrict by path cannot be checked for such a file, so the exec is a violation.
+    // The file's path cannot be trusted. For example, a mount from outside the container can give a shell a harmless
+    // name. If the policy denies or restricts programs by path, those checks cannot be made, so the exec is a
+    // violation.
     if (checksConditions || checksShells || (checksDenied && !isOwnPath)) return unlistable;
     return isExempt(rules, attempt, isOwnPath) ? 'allowed' : unlistable;
   }
@@ -372,7 +390,8 @@ function findPathProblem(path: Uint8Array, maxPathBytes: number): 'Unresolved' |
 }
 
 /**
- * Returns the reason why no entry of a list can allow the file, whatever its path is. One example is a deleted file.
+ * Returns the reason why listing the file's path in a policy could not allow this exec, for example because the file
+ * was deleted or is on a mount of the host. Returns undefined for an ordinary file of the container.
  */
 function findUnlistableReason({
   kind,
@@ -401,7 +420,8 @@ function isShellOfApplication(rules: Reader, { caller, descendsFromRuntime = fal
 }
 
 /**
- * Checks `allowedInScripts` and `unlistedCommands`, and returns the reason for the violation if the exec breaks one.
+ * Checks whether this caller may start the program, according to `allowedInScripts` and `unlistedCommands`. Returns the
+ * reason for the violation, or undefined if the caller may start it.
  */
 function findObjection(rules: Reader, { caller }: CallFacts): 'Caller' | 'Command' | undefined {
   const isRestricted = rules.lists('allowedInScripts');

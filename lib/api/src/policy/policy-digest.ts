@@ -34,9 +34,12 @@ export const DEFAULT_RULES = '+';
 /** The length of a policy's digest. Each node reports one per policy, so a full SHA-256 would dominate the traffic. */
 export const POLICY_DIGEST_BYTES = 16;
 
-/** What a node enforces for a container, apart from its allow-list and the mode of the policy. */
+/**
+ * The options that a node enforces for one container, such as `drift: Deny`. The allow-list and the policy's mode are
+ * stored separately.
+ */
 export interface RuleSettings {
-  /** The settings that are switched on, in the order of `FLAG_SETTINGS`. */
+  /** The fields of `executables`, such as `drift`, that are switched on. They are in the order of `FLAG_SETTINGS`. */
   readonly enabled: readonly FlagSetting[];
   /**
    * Set if the container may map a memory file as shared, executable memory (see `allowsSharedMappings`). The policy's
@@ -65,8 +68,8 @@ type EnforcedSpec = Pick<
   Partial<Pick<WorkloadPolicySpec, 'binding' | 'exceptions'>>;
 
 /**
- * Returns the rules that a node loads for each container of a policy. Without `defaultRules`,
- * `unlistedContainers: deny` adds an empty allow-list under the name {@link UNLISTED}.
+ * Returns the rules that a node loads for each container of a policy. If the policy has `unlistedContainers: deny` and
+ * no `defaultRules`, the result also has an empty allow-list, named {@link UNLISTED}, for all other containers.
  */
 export function* toNodeRules(spec: EnforcedSpec): Steps<NodeRule[]> {
   const containers = [...spec.rulesByContainer.keys()];
@@ -74,8 +77,8 @@ export function* toNodeRules(spec: EnforcedSpec): Steps<NodeRule[]> {
   else if (spec.unlistedContainers === 'deny') containers.push(UNLISTED);
   const keys = yield* listExceptionKeys(spec.exceptions ?? []);
   const exceptions = keys.length > 0 ? fingerprint(keys) : undefined;
-  // Leave out the policy's mode and its exceptions here. The agent loads separate rules for each container to which an
-  // exception applies.
+  // These rules must depend on neither the policy's mode nor its exceptions, so both get fixed values here. A node
+  // stores the mode separately, and loads separate rules for each container to which an exception applies.
   const common: WrittenRules = { ...spec, mode: 'protect', exceptions: [] };
   const rules: NodeRule[] = [];
   for (const container of containers) {
@@ -90,13 +93,14 @@ export function* toNodeRules(spec: EnforcedSpec): Steps<NodeRule[]> {
 
 /**
  * Converts the rules of one container into the form that a node loads.
- * @param monitorUntil the time until which the kernel only monitors pods whose label asks for monitor mode
+ * @param monitorUntil the policy's `allowPodMonitorUntil`. Until then, a pod may choose monitor mode with a label.
  */
 export function* toNodeRule(rules: EffectiveRules, monitorUntil: string | undefined): Steps<NodeRule> {
   const { container, ownMode } = rules;
   const executables: Settings = rules.executables ?? {};
   yield;
-  // Compile the shell commands in steps now, so that `toNodeEntries` finds the result cached and does not block.
+  // `toNodeEntries` below would compile the shell commands in one go, and block the event loop. Compile them here with
+  // pauses, so that it finds the result in the cache.
   if (executables.allowedShellCommands !== undefined) yield* compileInSteps(executables.allowedShellCommands);
   let settings: RuleSettings = { enabled: FLAG_SETTINGS.filter((name) => isEnabled(executables, name)) };
   if (allowsSharedMappings(executables)) settings = { ...settings, sharedMappings: true };
@@ -108,8 +112,8 @@ export function* toNodeRule(rules: EffectiveRules, monitorUntil: string | undefi
 const NAME_ENTRIES = Object.values(SHELL_NAMES).flatMap(toNameEntries);
 const POSIX_SHELL_ENTRIES = Object.values(POSIX_SHELL_NAMES).flatMap(toNameEntries);
 /**
- * The allow-list entries for shell names that the first releases did not know. A policy's digest ignores them, so that
- * agents and a controller of different releases compute the same digest.
+ * The shell names that were added after the first releases, in the form in which the kernel stores them. They are left
+ * out of a policy's digest, because an older agent or controller would otherwise compute a different digest.
  */
 const UNDIGESTED_ENTRIES: ReadonlySet<string> = new Set(NAME_ENTRIES).difference(
   new Set(DIGESTED_SHELL_NAMES.flatMap(toNameEntries)),
@@ -126,8 +130,8 @@ function toNameEntries({
 }
 
 /**
- * Returns what a node stores in the kernel for these settings: the entries of all lists, the file names of the shells
- * that the settings restrict, and the compiled `allowedShellCommands`.
+ * Converts a container's `executables` into the data that a node stores in the kernel. That is the paths and patterns
+ * of all lists, the file names by which the kernel recognises shells, and the compiled `allowedShellCommands`.
  */
 export function toNodeEntries(settings: Settings): Pick<NodeRule, 'paths' | 'patterns' | 'shellTable'> {
   const { paths: listed, patterns } = toListEntries(settings);
@@ -138,7 +142,10 @@ export function toNodeEntries(settings: Settings): Pick<NodeRule, 'paths' | 'pat
   return { paths: [...paths, ...POSIX_SHELL_ENTRIES], patterns, shellTable: table };
 }
 
-/** The input to a policy's digest for one container: its name, its settings, and the digest of its allow-list. */
+/**
+ * What one container contributes to a policy's digest: its name, its options such as `drift`, and a hash of its
+ * allow-list.
+ */
 export type RuleDigest = readonly [container: string, settings: RuleSettings, list: string];
 
 /** Returns the digest that an agent will report once it has fully loaded this policy. */
@@ -157,16 +164,16 @@ export function* digestInSteps(spec: EnforcedSpec): Steps<string> {
 }
 
 /**
- * Returns the digest of the rules of all containers, in any order: the first {@link POLICY_DIGEST_BYTES} bytes of a
- * SHA-256, in hexadecimal. A setting that is absent adds nothing to the hash, so releases with and without that setting
- * compute the same digest.
+ * Hashes the rules of all containers into a policy's digest, which is the first {@link POLICY_DIGEST_BYTES} bytes of a
+ * SHA-256 in hexadecimal. The order of the containers does not matter. An option that a policy does not use is not
+ * hashed, so a release that lacks the option computes the same digest.
  */
 export function rulesDigest(rules: readonly RuleDigest[]): string {
   const sorted = rules
     .toSorted(([one], [other]) => (one < other ? -1 : 1))
     .map(([container, { enabled, ownMode, monitorUntilMs, exceptions }, list]) => {
-      // `otherMountNamespaces` and `foreignRoot` are hashed at fixed positions, and not in the list of settings.
-      // Earlier releases hash them that way, and all releases must compute the same digest.
+      // `otherMountNamespaces` and `foreignRoot` have their own positions in the array below, so remove them from
+      // `named`. Earlier releases hash them that way, and all releases must compute the same digest.
       const named = enabled.filter((name) => name !== 'otherMountNamespaces' && name !== 'foreignRoot');
       return [
         container,
@@ -188,21 +195,21 @@ const REPORTED_ROLES = ['namespaceDefault', 'namespaceWide', 'clusterWide', 'clu
 export type ImplicitRole = (typeof REPORTED_ROLES)[number];
 
 /**
- * Returns the ways in which the named policy applies to pods that do not name it. They depend on its `binding`, and on
- * whether an older policy of the namespace has the same `binding`.
+ * Returns the roles in which a policy covers pods that do not name it, such as the namespace's default policy. A policy
+ * asks for a role in its `binding`. If several policies ask for the same role, the oldest one gets it.
  */
 export function rolesOf(name: string, selected: NamespacePolicies): readonly ImplicitRole[] {
   return REPORTED_ROLES.filter((role) => selected[role]?.metadata.name === name);
 }
 
-/** Returns the `namespace/name` of each policy that applies to the pods of a namespace without being named. */
+/** Returns the `namespace/name` of each policy that covers a namespace's pods even if they have no policy label. */
 export function selectedKeys(selected: NamespacePolicies): readonly string[] {
   return REPORTED_ROLES.flatMap((role) => (selected[role] ? [toPolicyKey(selected[role].metadata)] : []));
 }
 
 /**
- * Combines the digest of a policy's rules with the ways in which the policy applies to pods that do not name it, for
- * example as the namespace's default. If `digest` or `roles` is empty, `digest` is returned unchanged.
+ * Extends a policy's digest with the policy's roles, such as being the namespace's default policy. The result then
+ * changes when the policy gains or loses a role. If `digest` or `roles` is empty, `digest` is returned unchanged.
  */
 export function digestWithRoles(digest: string, roles: readonly ImplicitRole[] = []): string {
   if (digest === '' || roles.length === 0) return digest;

@@ -76,8 +76,8 @@ const CIRCUMSTANCE_FIELDS = {
     {},
   ),
   /**
-   * The name of a pod of `workload`. Release 0.3.0 named some workloads after their pods, and exceptions that use such
-   * a name still apply.
+   * The name of a pod of `workload`. It matters for exceptions from release 0.3.0, which derived the names of some
+   * workloads from their pods' names.
    */
   podName: name,
   image: text({ max: MAX_IMAGE_CHARACTERS, pattern: /^\S+$/, expected: "an image as in a pod's spec" }),
@@ -168,8 +168,9 @@ export function runPolicyTest(test: PolicyTest, policy: TestedPolicy, nowMs: num
     const failure = findFailure(own, rules);
     const place = formatFieldPath(['execs', index]);
     cases.push(failure === undefined ? { title } : { title, failure: `${place}: ${failure}` });
-    // If an exception puts this exec into another mode than the test's `expectMode`, the test must fail. A cluster
-    // policy has no per-container mode, so there every differing mode comes from an exception.
+    // The test must fail if an exception gives this exec another mode than the test's `expectMode`. In a
+    // WorkloadPolicy, the mode may instead be the container's own, so look for an exception that sets a mode. In a
+    // cluster policy, only an exception can change the mode.
     const isModeExcepted =
       policy.kind === 'cluster' || rules.exceptions.some(({ mode }) => mode !== undefined);
     if (isModeExcepted && own.expectMode === undefined && rules.mode !== test.expectMode)

@@ -58,9 +58,9 @@ const PATHLESS_REASONS = new Set<string | undefined>(['Unresolved', 'TooLong', '
 type RecordedFile = Pick<RecordedExec, 'executablePath' | 'reason' | 'origin'>;
 
 /**
- * Returns whether a recorded file is a regular, deleted or memory file, or is on a foreign mount. A tenant can give a
- * file a name that ends in ` (deleted)`, so the violation's reason decides. The name is used only if the kernel gave no
- * reason, which is the case for learned execs and for processes that were found running.
+ * Returns whether a recorded file is a regular, deleted or memory file, or is on a foreign mount. The violation's
+ * `reason` decides, because a tenant can give any file a name that ends in ` (deleted)`. That ending is used only for
+ * learned execs and for processes that were found running, because the kernel gave no reason for those.
  */
 function kindOf({ executablePath, reason, origin }: RecordedFile): ExecutableKind {
   const kind = KIND_BY_REASON.get(reason);
@@ -84,14 +84,18 @@ export function isUnderstood({ reason, fileState, loadedAs }: RecordedExec): boo
 }
 
 /**
- * Decides a recorded exec under the given rules. A file whose state was not recorded counts as unchanged. A record with
- * a value that only a newer release knows is decided as if its path were unknown, so it stays a violation.
+ * Decides whether the given rules would allow a recorded exec. If the file's state was not recorded, the file counts as
+ * unchanged. If the record has a value that only a newer release knows, its path is ignored, so no listed path can
+ * allow it.
  */
 export function decideRecorded(rules: EffectiveRules, exec: RecordedExec, steps?: MatcherStep[]): Decision {
   return withRecordedReason(decide(rules, toRecordedAttempt(exec), undefined, steps), exec);
 }
 
-/** Decides a recorded exec under several policies, with the same assumptions as {@link decideRecorded}. */
+/**
+ * Decides whether several policies together would allow a recorded exec. Facts that the record lacks are filled in as
+ * in {@link decideRecorded}.
+ */
 export function decideRecordedUnderAll(
   policies: readonly EffectiveRules[],
   exec: RecordedExec,
@@ -121,7 +125,10 @@ export function isHiddenByRedaction(rules: Settings | undefined, exec: RecordedE
   return !fitsShellEntries(entries, text) && entries.some((entry) => dependsOnRedacted(entry, text));
 }
 
-/** Whether the record cannot be compared with a list, because it has no usable path or comes from a newer release. */
+/**
+ * Whether a recorded exec cannot be compared with the paths in a policy. That is the case if the record has no usable
+ * path, or has a value that only a newer release understands.
+ */
 function isOpaque(exec: RecordedExec): boolean {
   return PATHLESS_REASONS.has(exec.reason) || !isUnderstood(exec);
 }
@@ -130,7 +137,8 @@ function toRecordedAttempt(exec: RecordedExec): ExecAttempt {
   const { reason } = exec;
   const facts: Writable<FileFacts> = isUnderstood(exec) ? toFileFacts(exec) : {};
   if (reason === 'Changed') facts.fileState ??= 'Modified';
-  // Build the exec even without a usable path, because the matcher still decides whether the container is restricted.
+  // Return an exec even if the record has no usable path. The policy may not restrict this container at all, and then
+  // the exec is allowed whatever its path is.
   return toAttempt(isOpaque(exec) ? undefined : listablePath(exec), {
     ...facts,
     ...toCallFacts(exec),
@@ -146,7 +154,10 @@ function withRecordedReason(decision: Decision, exec: RecordedExec): Decision {
   return { ...decision, reason };
 }
 
-/** Returns the caller and the arguments of a recorded exec. If the record names no caller, one is assumed. */
+/**
+ * Returns the caller and the arguments of a recorded exec. If the record names no caller, the caller is guessed from
+ * the record's `origin` and `reason`.
+ */
 export function toCallFacts(exec: RecordedExec): CallFacts {
   const command = exec.arguments?.map((each) => parseRecordedArgument(each) ?? UNKNOWN_ARGUMENT);
   return {
@@ -158,33 +169,34 @@ export function toCallFacts(exec: RecordedExec): CallFacts {
 }
 
 /**
- * `shells: Deny` depends on facts that no record holds, such as whether the caller descends from a probe. This function
- * infers those facts from the violation's reason and origin.
+ * Guesses the facts that `shells: Deny` needs but that a record does not hold, such as whether the caller descends from
+ * a probe. The guesses are based on the violation's `reason` and `origin`.
  */
 function inferShellFacts(exec: RecordedExec): CallFacts {
   const { executablePath, reason, origin, caller = '' } = exec;
   if (!hasShellName(executablePath, 'restricted')) {
-    // The file is not named like a shell, but a multi-call binary acts as one if `argv[0]` names a shell. When the
-    // kernel denies such an exec, it records `argv[0]`, or marks the arguments as truncated if it cannot read them.
+    // The file is not named like a shell, but it may be a hard link to busybox that was started with an `argv[0]` such
+    // as `sh`. The kernel records `argv[0]` for such a violation. If it could not read the arguments, it marks them as
+    // truncated, so that counts as a possible shell too.
     const [startedAs] = exec.arguments ?? [];
     const mayBeShell =
       startedAs === undefined ? exec.argumentsTruncated === true : mayStartAsShell(startedAs);
     return reason === 'Caller' && mayBeShell ? { isStartedAsShell: true } : {};
   }
   if (reason === 'Caller') return hasShellName(caller, 'coreutils') ? { isCallerTool: true } : {};
-  // Use the origin only for violations. A learned observation has a single origin for all of its callers, so it does
-  // not show where this caller came from.
+  // The `origin` shows whether the caller descends from a probe, a hook or `kubectl exec`, but only in a violation. A
+  // learned program has one `origin` for all of its callers, which says nothing about this particular caller.
   const isFromOutside = reason !== undefined && (origin === 'exec' || origin === 'probe');
   return isFromOutside && parseExecutablePath(caller).ok ? { descendsFromRuntime: true } : {};
 }
 
 function assumeCaller({ reason, origin, arguments: given }: RecordedExec): string | undefined {
-  // A process that was found running has already passed its exec. Treat it as the container's first program, so that
-  // only its file is checked.
+  // The agent found this process already running, so its caller is unknown. Treat it as the container's first program,
+  // to which no rule on callers applies. Then only its file is checked.
   if (origin === 'snapshot') return FIRST_PROGRAM;
-  // Older agents recorded no caller, so assume that the runtime made an exec that came from outside the container. That
-  // does not hold for a record with arguments or with the reason `Caller`. It comes from a newer agent, which would
-  // have recorded the runtime as the caller.
+  // Older agents recorded no caller. If the exec came from a probe, a hook or `kubectl exec`, assume that the container
+  // runtime was the caller. Do not assume that for a record with arguments or with the reason `Caller`. Only newer
+  // agents write those, and they would have named the runtime.
   const mayBeRuntime =
     given === undefined && reason !== 'Caller' && (origin === 'exec' || origin === 'probe');
   return reason === 'Command' || mayBeRuntime ? RUNTIME : undefined;
@@ -198,8 +210,8 @@ export function toRecordedCall(source: RecordedCall): RecordedCall {
 }
 
 /**
- * Fills in a missing `fileState` of a violation with a value other than `Image`. Otherwise the file would count as part
- * of the image, and rules that allow all files of the image would appear to allow it.
+ * Gives a violation that has no `fileState` a state other than `Image`. A file without a state counts as a file of the
+ * image, so a policy that allows all files of the image would wrongly appear to allow it.
  */
 export function asViolation<T extends RecordedExec>(exec: T): T {
   return { fileState: exec.reason === 'Changed' ? 'Modified' : 'Volume', ...exec };

@@ -17,13 +17,16 @@ export function formatSettings(settings: Settings): string {
     .join(', ');
 }
 
-/** Formats the mode, the settings and the end time of an exception on one line. */
+/** Formats an exception's `mode`, `executables` and end time on one line. */
 export function describeException({ mode, executables = {}, until }: PolicyException): string {
   const settings = formatSettings(withoutServerDefault(executables));
   return [mode && `mode: ${mode}`, settings, until && `until ${until}`].filter(Boolean).join(', ');
 }
 
-/** Returns a clause for each setting that allows more than a single file, such as "any file that matches … may run". */
+/**
+ * Lists the risks of adding these fields to a policy's `executables`, as clauses for a warning. For example, a pattern
+ * yields "any file that matches … may run". A plain path in `allowed` yields nothing.
+ */
 export function describeCosts(settings: Settings): string[] {
   const libraries = settings.allowedLibraries?.filter((entry) => entry.includes('*')) ?? [];
   const weakened = SWITCH_NAMES.filter(
@@ -44,7 +47,7 @@ export function describeCosts(settings: Settings): string[] {
   ];
 }
 
-/** Describes a suggested change in the form `add SETTINGS, with the risk that COSTS`. */
+/** Describes a suggested addition to a policy's `executables` and its risks, as "add …, with the risk that …". */
 export function describeChange(settings: Settings, costs: readonly string[]): string {
   return `add ${formatSettings(settings)}${costs.length > 0 ? `, with the risk that ${costs.join(' and ')}` : ''}`;
 }

@@ -11,8 +11,8 @@ import { toProtectingRules, type EffectiveRules } from './effective-rules.ts';
 
 /**
  * How freely the application in a container can start a shell, from the least to the most restricted:
- * - `allowed`: it can run any shell command. That includes rules with `shellCallers`, because the application may be
- *   such a caller or start one, and listed commands whose value or script the application can choose freely.
+ * - `allowed`: it can run any shell command. This also applies if `shellCallers` is set, because the application may be
+ *   a listed caller or start one. It also applies if a listed command lets the application choose what runs.
  * - `reported`: the rules limit or forbid shells, but the policy is in monitor mode and only reports violations.
  * - `limited`: it can run only the listed shell commands.
  * - `denied`: it cannot start a shell.
@@ -59,7 +59,10 @@ function findAccess(executables: ExecutableRules): ShellAccess {
   return access;
 }
 
-/** Whether the commands that the rules allow to the application let it run anything, alone or in combination. */
+/**
+ * Whether the application can run any code through the commands that the policy lists for it. One example is a bare
+ * `bash`. Another is a pair of commands, of which one downloads a script and the other runs that script.
+ */
 export function hasOpenCommand(executables: ExecutableRules): boolean {
   const { allowedCommands = [], allowedShellCommands = [] } = executables;
   return (

@@ -34,8 +34,8 @@ export function simpleCommandsOf(script: string): SimpleCommand[] {
       commands.push({ words: [COMPUTED] });
       if (depth === MAX_DEPTH) return;
     }
-    // The syntax tree of an arithmetic expression can be as deep as the expression is long, so do not descend into it.
-    // If it may contain a command, record an unknown command instead.
+    // Do not descend into an arithmetic expression such as `$((1+2+3))`, because a long one has a very deep syntax
+    // tree. If the expression may contain a command, record that an unknown command runs.
     if (
       node.type === 'ArithmeticExpansion' ||
       node.type === 'ArithmeticCommand' ||
@@ -63,7 +63,8 @@ function wordsOf({ name, args }: Command): string[] {
   const words = name.value === 'exec' ? args : [name, ...args];
   return words.map((word, index) => {
     const text = textOf(word);
-    // A substitution can expand to several words, so a program name that contains one is entirely unknown.
+    // If the program's name contains a substitution, as in `a$(cmd)`, treat the whole name as unknown. The substitution
+    // can expand to several words.
     return index === 0 && word.type === 'Word' && text !== word.value ? COMPUTED : text;
   });
 }

@@ -28,7 +28,7 @@ export function describeShellMismatch(rules: Settings | undefined, exec: Recorde
   if (isHiddenByRedaction(rules, exec))
     return 'a value in the command was redacted, so the command cannot be compared with the allowed shell commands';
   const { entry, fitting, rest } = mismatch;
-  // If the command differs from the closest entry within the first word, quoting that entry would not help.
+  // If the command already differs within its first word, no allowed command is similar enough to be worth showing.
   if (!/\s/.test(fitting) && fitting !== entry)
     return `no allowed shell command begins like ${showStart(text)}`;
   const which = `the allowed shell command ${formatShellCommand(showMarks(redactShellEntry(entry)))}`;

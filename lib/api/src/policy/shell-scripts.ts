@@ -1,5 +1,6 @@
 // Finds allowed commands that let the application choose what a shell runs. The kernel compares the arguments of a
-// shell, but not the script that the shell then reads. So `wget URL/x.sh; sh x.sh` never changes, yet can run anything.
+// shell, but not the script that the shell then reads. For example, the text of `wget URL/x.sh; sh x.sh` is fixed, but
+// the downloaded script can do anything.
 import { basename, dirname } from 'node:path/posix';
 import { setNewest } from '../base/bounded-map.ts';
 import { isWorldWritable } from '../paths/world-writable.ts';
@@ -14,7 +15,9 @@ type Command = readonly string[];
 
 /** The files that some commands may write. They are kept in sets, so that checking all commands takes linear time. */
 class WrittenFiles {
-  /** The file names without their directories, because different paths can lead to the same file. */
+  /**
+   * The names of the files that may be written. Directories are dropped, because different paths can lead to one file.
+   */
   readonly names = new Set<string>();
   /**
    * The directories in which the commands may write a file of any name. These are the operands of programs such as
@@ -36,7 +39,8 @@ class WrittenFiles {
 /** The scripts that one allowed command runs, and the files that it may write. */
 interface FileUses {
   /**
-   * Set if this command alone lets the application choose what runs. It holds the reason, as a clause for a message.
+   * A part of a sentence that explains how this one command lets the application choose what runs. It is undefined if
+   * the command does not allow that.
    */
   problem: string | undefined;
   /** The scripts that a shell reads. */
@@ -59,8 +63,8 @@ const usesByCommand = new Map<string, FileUses>();
 const writtenByList = new WeakMap<readonly Command[], WrittenFiles>();
 
 /**
- * Returns the allowed commands that the application itself may run. Each entry of `allowedShellCommands` is returned as
- * `['sh', '-c', entry]`, with its placeholders.
+ * Returns the commands that the policy lets the application itself run, as lists of arguments. An item of
+ * `allowedShellCommands`, such as `gzip {}`, is returned as `['sh', '-c', 'gzip {}']`.
  */
 export function listApplicationCommands({
   allowedCommands = [],
@@ -175,8 +179,9 @@ function readScript(script: string, uses: FileUses, { directory }: Surroundings)
 }
 
 /**
- * Whether a variable or a wildcard determines which program runs. A variable in the directory, as in
- * `$JAVA_HOME/bin/java`, counts only if the shell command may set it, because its value otherwise comes from the image.
+ * Whether a variable or a wildcard determines which program runs, as in `$CMD` or `/bin/s*`. A variable in the
+ * directory, as in `$JAVA_HOME/bin/java`, normally does not count, because the image sets its value. It does count if
+ * the shell command itself may assign to that variable.
  */
 function isComputed(program: string, { text }: Surroundings): boolean {
   if (basename(program).includes('$') || PATTERN.test(program)) return true;

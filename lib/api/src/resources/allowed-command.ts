@@ -105,8 +105,9 @@ export function uniqueCommands(commands: readonly AllowedCommand[]): AllowedComm
 }
 
 /**
- * Encodes a command for the kernel's allow-list, escaped like a path. `ls -l` becomes `Rls\x00-l\x00.`, enclosed in
- * {@link COMMAND_MARKS}. With `startedBy: Anyone`, a second entry begins with `P`.
+ * Encodes an item of `allowedCommands` as keys of the kernel's allow-list. `ls -l` becomes `Rls\x00-l\x00.`, where `R`
+ * means that the container runtime may start the command, and `.` that no further arguments may follow. With
+ * `startedBy: Anyone`, there is a second key that begins with `P`, for the container's programs.
  */
 export function toCommandEntries({ command, startedBy, moreArguments }: AllowedCommand): string[] {
   const { runtime, program, exact, more } = COMMAND_MARKS;

@@ -26,7 +26,10 @@ export const PROMOTED_FROM_LABEL = `${GROUP}/promoted-from`;
 export const CLUSTER_POLICY_LABEL = `${GROUP}/cluster-policy`;
 /** Policy annotation: a JSON summary of what learning had observed when the policy was promoted from its proposal. */
 export const EVIDENCE_ANNOTATION = `${GROUP}/evidence`;
-/** Namespace label: `warn` or `deny` requires new pods to name a policy. Pod label: `exempt` opts out. */
+/**
+ * On a namespace, the values `warn` and `deny` of this label require new pods to name a policy. On a pod, the value
+ * `exempt` lifts that requirement.
+ */
 export const REQUIRE_POLICY_LABEL = `${GROUP}/require-policy`;
 /**
  * Pod annotation: the namespace's default policy that covered the pod when it was created. The admission webhook sets

@@ -58,7 +58,10 @@ export const clusterPolicyStatus = withDefaults(
       transitioningNamespaces: count,
       failedNamespaces: count,
       overriddenNamespaces: count,
-      /** The failed namespaces, and then those in which another cluster policy wins. Each group is sorted by name. */
+      /**
+       * The namespaces that have a problem. First come those counted in `failedNamespaces`, and then those in which
+       * another cluster policy takes precedence. Each group is sorted by name.
+       */
       namespacesWithIssues: list(issue, { max: MAX_STATUS_NAMESPACES }),
       ...counts,
       /** The namespaces with the most active violations. */

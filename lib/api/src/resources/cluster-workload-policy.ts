@@ -137,7 +137,10 @@ export function parseClusterWorkloadPolicy(input: unknown): Parsed<ClusterWorklo
   return finishSteps(withTemporaryExceptions(parseWith(clusterWorkloadPolicy, input)));
 }
 
-/** Does the same as {@link parseClusterWorkloadPolicy}, but in steps, so that a server can answer others in between. */
+/**
+ * Validates a cluster policy like {@link parseClusterWorkloadPolicy}, but pauses regularly, so that a server can answer
+ * other requests.
+ */
 export function* parseClusterInSteps(input: unknown): Steps<Parsed<ClusterWorkloadPolicy>> {
   return yield* withTemporaryExceptions(yield* parseInSteps(clusterWorkloadPolicy, input));
 }

@@ -6,7 +6,7 @@ export const AGENT_COMPONENT = 'runtime-enforcer-agent';
  */
 export const CONTAINER_EVENT = {
   refused: 'ContainerRefused',
-  /** The container started after it had been refused, or its policy can be enforced again. */
+  /** The agent had earlier kept the container from starting or could not enforce its policy, and that is now over. */
   bound: 'ContainerBound',
   boundLate: 'ContainerBoundLate',
   unenforced: 'ContainerUnenforced',
@@ -58,7 +58,7 @@ export function parseUncheckedStart(
   return fromMs <= untilMs ? { policyName, fromMs, untilMs } : undefined;
 }
 
-/** Replaces the times and the policy in each sentence of {@link describeUncheckedStart}, for a narrow table cell. */
+/** Shortens the text of {@link describeUncheckedStart} to "ran unchecked at first", so that it fits a table cell. */
 export function shortenUncheckedStarts(text: string): string {
   return text.replaceAll(new RegExp(UNCHECKED_START, 'g'), 'ran unchecked at first');
 }

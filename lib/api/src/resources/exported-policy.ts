@@ -27,7 +27,7 @@ interface StoredPolicy {
   readonly spec?: unknown;
 }
 
-/** Prefixes of the annotations that record the history of one stored object. An export leaves them out. */
+/** Prefixes of annotations that only record what happened to a policy in one cluster. Exported policies omit them. */
 const HISTORY = [
   'kubectl.kubernetes.io/last-applied-configuration',
   ACKNOWLEDGE_ANNOTATION_PREFIX,
@@ -70,7 +70,8 @@ function withoutDefaults(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutDefaults);
   if (typeof value !== 'object' || value === null) return value;
   const kept = Object.entries(value).filter(([key, each]) => DEFAULTS.get(key) !== each);
-  // Leave `matchLabels` untouched, because its keys are labels, which may be named like a field with a default.
+  // Do not remove defaults inside `matchLabels`. Its keys are label names, and a label that happens to have the name
+  // and value of a default field must stay.
   return sorted(kept.map(([key, each]) => [key, key === 'matchLabels' ? each : withoutDefaults(each)]));
 }
 

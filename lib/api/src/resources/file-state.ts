@@ -30,7 +30,7 @@ export const FILE_USES = ['Program', 'Interpreter', 'Library', 'Script'] as cons
 export type InitFile = (typeof INIT_FILES)[number];
 export const INIT_FILES = ['Left', 'Changed', 'Unknown'] as const;
 
-/** The description of each {@link InitFile}, worded to follow "on a volume, " in a message. */
+/** Says who wrote a file on a volume that init containers fill. In a message, each text follows "on a volume, ". */
 export const INIT_FILE_WORDS: Readonly<Record<InitFile, string>> = {
   Left: 'left by an init container',
   Changed: 'written after the init containers had finished',

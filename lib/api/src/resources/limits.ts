@@ -7,8 +7,8 @@ export const MAX_CONTAINERS = 64;
 export const MAX_PATHS_PER_CONTAINER = 1000;
 export const MAX_COMMANDS_PER_CONTAINER = 100;
 /**
- * The most arguments of an allowed command or a violation, including the program. `MAX_PREFIX_ARGUMENTS` is the lower
- * limit for an entry with `moreArguments`.
+ * The most arguments, including the program, in an item of `allowedCommands` or in a violation. An item with
+ * `moreArguments` may list only `MAX_PREFIX_ARGUMENTS` arguments.
  */
 export const MAX_COMMAND_ARGUMENTS = 32;
 export const MAX_PREFIX_ARGUMENTS = 4;
@@ -18,8 +18,9 @@ export const MAX_PREFIX_ARGUMENTS = 4;
  */
 export const MAX_COMMAND_BYTES = 1018;
 /**
- * The most characters in the lists of all containers with `extendsDefault`, after `defaultRules` has been merged into
- * each of them. It is the size limit of a Kubernetes object, so inheriting allows no more than writing the lists out.
+ * The most characters in the allow-lists of all containers that use `extendsDefault`, counting what each inherits from
+ * `defaultRules`. It equals the size limit of a Kubernetes object. So inheritance cannot make a policy larger than one
+ * in which every list is written out.
  */
 export const MAX_MERGED_CHARACTERS = 1536 * 1024;
 /** The most paths that learning collects in one proposal, for all containers together. */
@@ -42,7 +43,7 @@ export const MAX_POD_NODES = 5_500;
 export const MAX_VIOLATION_RECORDS = 100;
 /** The most bytes of JSON in each of a status's two lists of violations. Kubernetes limits an object to 1.5 MiB. */
 export const MAX_VIOLATION_RECORD_BYTES = 192 * 1024;
-/** The most entries in `status.mergedFrom`, which records how far each agent's log has been counted. */
+/** The most items in `status.mergedFrom`. Each item marks the last report of one agent that the status includes. */
 export const MAX_MERGE_POSITIONS = 5_000;
 export const MAX_INCARNATION_CHARACTERS = 128;
 /** The longest user name that is stored. `MAX_MATCHED_USERS` is the most users that one violation records. */
@@ -55,13 +56,13 @@ export const MAX_MESSAGE_CHARACTERS = 1024;
 export const MAX_OBSERVED_IMAGES = 3;
 export const MAX_IMAGE_CHARACTERS = 512;
 /**
- * The most callers that a proposal records for one learned program. `MAX_SAMPLED_COMMANDS` limits the shell commands of
- * one caller, and `MAX_OBSERVED_PROCESSES` limits the programs that kept running in a container.
+ * Limits on what a proposal records, in this order: the callers of one learned program, the shell commands of one
+ * caller, and the programs that kept running in one container.
  */
 export const MAX_OBSERVED_CALLERS = 16;
 export const MAX_SAMPLED_COMMANDS = 8;
 export const MAX_OBSERVED_PROCESSES = 16;
-/** The most combinations of caller and shell command that a proposal records, with their counts, for one shell. */
+/** The most pairs of a caller and a shell command that a proposal records for one shell. */
 export const MAX_OBSERVED_SHELL_STARTS = 64;
 /** The most scripts that a proposal records for one interpreter that started a program. */
 export const MAX_OBSERVED_SCRIPTS = 4;

@@ -2,14 +2,15 @@ import { MAX_INCARNATION_CHARACTERS, MAX_MERGE_POSITIONS } from './limits.ts';
 import { list, object, text, wholeNumber, type Check, type ValueOf } from '../schema/validators.ts';
 
 /**
- * The most agent logs per node for which a status remembers how far it has counted. There are two, because during an
- * upgrade the controller reads both the old and the new agent.
+ * The most agent logs per node for which a status remembers the last report that it includes. Two are needed during an
+ * upgrade, when the controller reads the logs of both the old and the new agent.
  */
 export const MAX_INCARNATIONS = 2;
 
 /**
- * How far a status has counted one agent's log. `incarnation` is the ID of that log, and `sequence` numbers the last
- * counted entry. The position is written in the same update as the counts.
+ * Marks the last report in one agent's log that a status includes, so that the controller counts no report twice.
+ * `incarnation` is the ID of the log, and `sequence` is the number of that report. The controller writes the position
+ * and the counts in the same update.
  */
 export type MergePosition = ValueOf<typeof position>;
 
@@ -40,8 +41,9 @@ export function positionsByKey(positions: readonly MergePosition[]): Map<string,
 }
 
 /**
- * Merges new positions into those of a status. A position never moves backwards. The result has the most recently
- * updated positions last, and drops the oldest beyond two per node or {@link MAX_MERGE_POSITIONS} in total.
+ * Updates the positions up to which a status has counted the agents' logs. A position never moves backwards. The most
+ * recently updated positions come last. The oldest are dropped if there are more than two for one node, or more than
+ * {@link MAX_MERGE_POSITIONS} in total.
  */
 export function advancePositions(
   positions: readonly MergePosition[],

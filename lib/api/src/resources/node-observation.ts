@@ -13,6 +13,9 @@ export interface NodeObservation extends Observation {
    * new one. It is absent if the agent has not read the proposal, or is of an older release.
    */
   readonly proposalUid?: string;
-  /** The programs of the container's probes and hooks. Only one of the container's reports includes them. */
+  /**
+   * The programs that the container's probes and hooks run. An agent sends one report for each learned program of a
+   * container, and only one of those reports has this field.
+   */
   readonly hookCommands?: readonly HookCommand[];
 }

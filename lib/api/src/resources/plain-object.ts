@@ -33,7 +33,8 @@ function specObject(
   const object: Fields = { mode };
   if (unlistedContainers !== DEFAULT_UNLISTED_CONTAINERS) object['unlistedContainers'] = unlistedContainers;
   if (allowPodMonitorUntil !== undefined) object['allowPodMonitorUntil'] = allowPodMonitorUntil;
-  // A parsed `binding` always has `autoBind`, so a single key means that nothing else is set.
+  // Omit `binding` if it has only defaults. Parsing always adds the key `autoBind`, so one key means that no other is
+  // set.
   const isDefaultBinding = !binding.autoBind && Object.keys(binding).length <= 1;
   if (!isDefaultBinding) object['binding'] = binding;
   if (defaultRules !== undefined) object['defaultRules'] = containerRulesObject(defaultRules);

@@ -148,8 +148,8 @@ export function workloadOfRecord(
 }
 
 /**
- * Whether workloads of this kind get a new name each time that they run, as Jobs do, so that only the image identifies
- * them. If the pods are available, prefer `namingOf`, which also recognises unknown kinds.
+ * Whether workloads of this kind get a new name each time that they run, as Jobs do. An exception for such a workload
+ * must name its image instead. If the pods are available, prefer `namingOf`, which also recognises unknown kinds.
  */
 export function isPerRunKind(kind: string): boolean {
   return PER_RUN_KINDS.has(kind);

@@ -50,12 +50,18 @@ function listItems(data: unknown): readonly unknown[] | undefined {
   return typeof kind === 'string' && kind.endsWith('List') && Array.isArray(items) ? items : undefined;
 }
 
-/** Parses the WorkloadPolicies of a file. It fails as a whole if any is invalid, a name repeats, or there is none. */
+/**
+ * Parses the WorkloadPolicies of a file. The whole file is rejected if it has an invalid policy, two policies with the
+ * same name, or no policy.
+ */
 export function parsePolicyDocuments(source: SourceFile): Documents<WorkloadPolicy> {
   return parseDocuments(source, parseWorkloadPolicy);
 }
 
-/** Parses the proposals of a file. It fails as a whole if any is invalid, a name repeats, or there is none. */
+/**
+ * Parses the proposals of a file. The whole file is rejected if it has an invalid proposal, two proposals with the same
+ * name, or no proposal.
+ */
 export function parseProposalDocuments(source: SourceFile): Documents<WorkloadPolicyProposal> {
   return parseDocuments(source, parseWorkloadPolicyProposal);
 }
@@ -133,7 +139,10 @@ export function parseResources<T extends Named>(
   return { ok: false, errors: [{ file: source, line: 1, column: 1, field: '', ...empty }] };
 }
 
-/** If `kind` or `apiVersion` is wrong, returns only those errors, because all others would just follow from them. */
+/**
+ * If `kind` or `apiVersion` is wrong, returns only the errors about those fields. The file then holds another resource,
+ * so the remaining errors would be noise.
+ */
 function ofOneKind(errors: readonly FieldError[]): readonly FieldError[] {
   const kindErrors = errors.filter(({ path }) => path === 'apiVersion' || path === 'kind');
   return kindErrors.length > 0 ? kindErrors : errors;

@@ -1,6 +1,6 @@
 // Builds an "outline" of a policy whose spec cannot be parsed, for example because it has a field of a later release.
-// Agents of that release enforce the policy, so a client must not treat it as absent. The outline says where the policy
-// may apply, and has its temporary exceptions. Its rules are empty, and only stand in for the unknown rules.
+// Agents of that release still enforce the policy, so a client must not treat the policy as absent. The outline says
+// where the policy may apply, and holds its temporary exceptions. The real rules are unknown, so its rules are empty.
 import { type Check, fieldOf, parseWith, preserving, tolerant } from '../schema/validators.ts';
 import type { ClusterWorkloadPolicy } from './cluster-workload-policy.ts';
 import { withExecutables } from './container-rules.ts';
@@ -35,7 +35,10 @@ export function toPolicyOutline(stored: StoredPolicy, cause: string): WorkloadPo
   };
 }
 
-/** Builds the outline of a cluster policy. Its selector is unknown, so look for its copies to find its namespaces. */
+/**
+ * Builds a stand-in, with empty rules, for a cluster policy whose spec cannot be parsed. The stand-in's
+ * `namespaceSelector` is meaningless. To find the selected namespaces, look for the copies of the cluster policy.
+ */
 export function toClusterPolicyOutline(
   stored: StoredPolicy,
   cause: string,
@@ -60,7 +63,7 @@ function readCommonParts(stored: StoredPolicy, entry: Check<PolicyException>): C
   const parsed = parseWith(tolerant(objectMeta()), stored.metadata);
   if (!parsed.ok) return undefined;
   const { exceptions, problem } = readTemporaryExceptions(parsed.value, preserving(entry));
-  // Treat an unknown mode as protect mode, because it may deny execs.
+  // A policy with an unknown mode may deny execs, so treat it as being in protect mode.
   const mode = fieldOf(stored.spec, 'mode') === 'monitor' ? 'monitor' : 'protect';
   const parts: CommonParts = { metadata: parsed.value, mode, exceptions: [...exceptions] };
   return problem === undefined ? parts : { ...parts, exceptionProblem: problem };

@@ -18,10 +18,9 @@ import { findExcessiveTable, type LimitedSpec } from './table-limits.ts';
 type Problem = Parameters<typeof report>[2];
 
 /**
- * Checks the limits that span several lists, such as a container's rules together with `defaultRules` or with all
- * exceptions. Returns the first error.
- * @param tables `fit` skips compiling the shell commands. Pass it only if they are already known to be within the
- * limits.
+ * Checks the size limits that span several lists, such as a container's own lists together with those of `defaultRules`
+ * or of all exceptions. Returns the first error.
+ * @param tables pass `fit` if the shell commands are already known to be within the limits, to skip compiling them
  */
 export function* findLimitError(
   spec: LimitedSpec,
@@ -37,8 +36,8 @@ export function* findLimitError(
 }
 
 /**
- * Checks the limits of each container's rules with all exceptions added at once. Exceptions select by workload and
- * image, which a pod's author chooses, so the check assumes the worst case.
+ * Checks that each container's lists stay within their size limits even if all exceptions apply at once. This worst
+ * case is assumed because exceptions select by workload and image, and a pod's author can choose both.
  */
 function* exceptionProblem({
   rulesByContainer,
@@ -118,9 +117,9 @@ function hasRestrictingList({ executables }: ContainerRules): boolean {
 }
 
 /**
- * Checks the kernel's limit on how many different wildcard positions the patterns below one directory may have. The
- * kernel identifies a directory only by its length and last bytes, so patterns in different lists, such as
- * `allowedPatterns` and `denied`, can count towards the same limit.
+ * Checks a limit of the kernel: the patterns below one directory may have their wildcards in only a few different
+ * positions. Patterns of different lists, such as `allowedPatterns` and `denied`, may have to be counted together. The
+ * kernel identifies a directory only by its length and last bytes, so it cannot always tell the lists apart.
  */
 function shapeProblem({ executables }: ContainerRules) {
   const lists = LIST_NAMES.map((name) => toListEntries({ [name]: executables[name] }).patterns);

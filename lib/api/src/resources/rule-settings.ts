@@ -1,6 +1,7 @@
-// Defines every setting under `executables` in one table. Validation, the kernel's flags, the policy's digest and
-// `explain` are derived from that table, and so are the functions here that merge and split settings. A "switch" is a
-// setting with two values, such as `drift`. A "mark" is a letter that the kernel stores before the entries of a list.
+// Defines every field of `executables` in one table. The code calls these fields "settings". Validation, the kernel's
+// flags, the policy's digest and `explain` are derived from that table, and so are the functions here that merge and
+// split settings. A "switch" is a setting with two values, such as `drift`. A "mark" is a letter that the kernel stores
+// before the items of a list.
 import { finishSteps, type Steps } from '../base/steps.ts';
 import { lookedUpInVolume, withoutDatedDirectory } from '../paths/dated-directory.ts';
 import { executablePathBytes, parseExecutablePath, type ExecutablePath } from '../paths/executable-path.ts';
@@ -24,8 +25,8 @@ import { MAX_COMMANDS_PER_CONTAINER, MAX_PATHS_PER_CONTAINER } from './limits.ts
 import { shellCommands, formatShellCommand } from './shell-commands.ts';
 
 /**
- * The longest entry in lists such as `denied`, whose entries the kernel stores with a prefix letter. With that letter,
- * an entry still stays within the kernel's limits for patterns.
+ * The longest path or pattern in `denied` and similar lists. The kernel stores each item of these lists with a prefix
+ * letter, and the item must still fit into the kernel's limit for patterns after that letter is added.
  */
 export const MAX_MARKED_BYTES = 240;
 
@@ -36,15 +37,18 @@ export const executablePath: Check<ExecutablePath> = pathText(parseExecutablePat
 interface Setting {
   readonly check: Check<unknown>;
   /**
-   * Whether turning the setting on, or adding an entry, allows more, allows less, or only adds detail to violations.
+   * What happens when this field of `executables` is switched on or gets a further item: the policy allows more
+   * (`permits`), allows less (`restricts`), or only records more detail in violations (`reports`).
    */
   readonly effect: 'permits' | 'restricts' | 'reports';
   /**
-   * The `policy_flag` in bpf/abi.h that is set while the setting is on or has entries. These flags are part of the
-   * digest by which the controller checks that a node has loaded a policy.
+   * The `policy_flag` (bpf/abi.h) that the kernel gets if this field of `executables` is switched on or is a non-empty
+   * list. The flags are part of the digest by which the controller checks that a node has loaded a policy.
    */
   readonly flag?: `POLICY_${string}`;
-  /** The question that `explain` prints when it consults this setting. `PATH` is replaced with the file's path. */
+  /**
+   * The question that the command `explain` prints for this field of `executables`. `PATH` stands for the file's path.
+   */
   readonly question: string;
 }
 
@@ -59,14 +63,21 @@ interface ListSetting extends Setting {
 interface SwitchSetting extends Setting {
   readonly off: string;
   readonly on: string;
-  /** What the less strict value of the setting permits, as a clause for warnings. */
+  /**
+   * The warning to show when the field gets its less strict value. It is part of a sentence, and says what may then
+   * run.
+   */
   readonly opens: string;
   /**
-   * The name of another setting that supplies the default. For example, `libraries` follows `drift`, so it is `Deny`
-   * whenever it is absent and `drift` is `Deny`. A setting without `follows` is off by default.
+   * The name of another field of `executables` from which this field takes its default. For example, `libraries`
+   * follows `drift`: if `libraries` is absent and `drift` is `Deny`, then `libraries` is `Deny` too. Other fields
+   * default to off.
    */
   readonly follows?: string;
-  /** Set if the setting compares files with the image, which requires the container's root to be an overlay mount. */
+  /**
+   * Set if this field of `executables` makes the kernel compare files with the image, as `drift` does. That works only
+   * if the container's root is an overlay mount.
+   */
   readonly comparesWithImage?: true;
 }
 
@@ -119,8 +130,8 @@ export const LISTS = {
 } as const satisfies Record<string, ListSetting>;
 
 /**
- * The on/off settings of `executables`. Add new ones at the end, because their order is part of a policy's digest, on
- * which agents and controllers of different releases must agree.
+ * The fields of `executables` that have two values, such as `drift`. Add new ones at the end. Their order is part of a
+ * policy's digest, and agents and controllers of different releases must compute the same digest.
  */
 export const SWITCHES = {
   otherMountNamespaces: {
@@ -228,7 +239,7 @@ const COMMAND_LISTS = {
 
 export const SETTINGS = { ...LISTS, ...COMMAND_LISTS, ...SWITCHES };
 
-/** The settings that make the decision about an exec depend on its caller. */
+/** The fields of `executables` that allow or deny a program depending on who starts it. */
 export const CONDITIONS = [
   'allowedInScripts',
   'unlistedCommands',
@@ -239,7 +250,7 @@ export type ListName = keyof typeof LISTS;
 export type AnyListName = ListName | keyof typeof COMMAND_LISTS;
 export type SwitchName = keyof typeof SWITCHES;
 export type SettingName = keyof typeof SETTINGS;
-/** The name of a setting that the kernel stores as one of a policy's flags. */
+/** The name of a field of `executables`, such as `drift`, for which the kernel stores a flag. */
 export type FlagSetting = {
   [N in SettingName]: (typeof SETTINGS)[N] extends { flag: string } ? N : never;
 }[SettingName];
@@ -259,7 +270,10 @@ export const SETTING_CHECKS = Object.fromEntries(
   Object.entries(SETTINGS).map(([name, { check }]) => [name, check]),
 ) as { readonly [N in SettingName]: (typeof SETTINGS)[N]['check'] };
 
-/** Whether an on/off setting is on (possibly because it follows another setting), or a list has entries. */
+/**
+ * Whether a field of `executables` is in effect. A list is in effect if it is not empty. A two-valued field such as
+ * `libraries` is in effect if it is switched on, or if it is absent and the field that supplies its default is on.
+ */
 export function isEnabled(settings: Settings | undefined, name: SettingName): boolean {
   const value = settings?.[name];
   const setting = SETTINGS[name];
@@ -269,21 +283,22 @@ export function isEnabled(settings: Settings | undefined, name: SettingName): bo
 }
 
 /**
- * Whether memory files are denied except for shared mappings, in which a JIT compiler such as .NET's keeps its code.
- * That is the case if `memoryFiles` is absent and inherits `Deny` from `libraries`. An explicit `memoryFiles: Deny`
- * denies every mapping.
+ * Whether the policy denies memory files, but still lets a JIT compiler such as .NET's map them as shared memory. That
+ * is the case if `memoryFiles` is absent and inherits `Deny` from `libraries`. An explicit `memoryFiles: Deny` denies
+ * shared mappings too.
  */
 export function allowsSharedMappings(settings: Settings | undefined): boolean {
   return settings?.memoryFiles === undefined && isEnabled(settings, 'memoryFiles');
 }
 
-/** Returns the value that an on/off setting has, such as `Deny`, or its default if it is absent. */
+/** Returns the value of a two-valued field such as `drift`, for example `Deny`. An absent field yields its default. */
 export function switchValue(settings: Settings | undefined, name: SwitchName): string {
   return SWITCHES[name][isEnabled(settings, name) ? 'on' : 'off'];
 }
 
 /**
- * Parses a path or pattern for a list such as `denied`. Returns one entry, or none if the text is invalid or too long.
+ * Parses a path or pattern for a list such as `denied`. Returns an array that holds the parsed value, or an empty array
+ * if the text is invalid or too long.
  */
 export function toMarked(text: string): ListEntry[] {
   const entry = parseMarkedEntry(text);
@@ -304,15 +319,18 @@ export function formatEntries(settings: Settings, name: AnyListName): readonly s
 type AnyEntry = string | AllowedCommand;
 
 /**
- * Merges settings. Lists are joined without repeats, and the last value of an on/off setting wins. Paths that differ
- * only in the kubelet's timestamped directory (`..2026_01_02_…`) are not treated as repeats, because the kernel's
- * allow-list and its digest are built from the result.
+ * Merges several `executables` objects. Lists are joined without duplicates, and for a field such as `drift` the last
+ * value wins. Two paths that differ only in the kubelet's timestamped directory (`..2026_01_02_…`) are both kept.
+ * Dropping one would change the kernel's allow-list and the policy's digest.
  */
 export function joinSettings(base: Settings, ...added: readonly Settings[]): Settings {
   return finishSteps(joinInSteps(added, base));
 }
 
-/** Does the same as {@link joinSettings}, but yields after each list, so that a server can do other work in between. */
+/**
+ * Merges `executables` objects like {@link joinSettings}, but pauses after each list, so that a server can do other
+ * work.
+ */
 export function* joinInSteps(added: readonly Settings[], base: Settings = {}): Steps<Settings> {
   const joined: Record<string, unknown> = { ...base };
   for (const settings of added) Object.assign(joined, settings);
@@ -334,9 +352,9 @@ export function* joinInSteps(added: readonly Settings[], base: Settings = {}): S
 }
 
 /**
- * Splits settings into the part that `others` also has, and the rest, keeping the order. In `allowed`, paths that
- * differ only in the kubelet's timestamped directory count as equal. Neither part contains an empty list, because older
- * agents reject fields that they do not know.
+ * Splits an `executables` object into what `others` also contains (`common`) and everything else (`rest`). Lists keep
+ * their order. In `allowed`, paths count as equal if they differ only in the kubelet's timestamped directory
+ * (`..2026_01_02_…`). Empty lists are omitted, because an older agent rejects an unknown field even if it is empty.
  */
 export function splitSettings(
   settings: Settings,
@@ -360,12 +378,12 @@ export function splitSettings(
   return { common, rest };
 }
 
-/** Returns the entries and on/off values of `wanted` that `present` does not have yet. */
+/** Compares two `executables` objects, and returns the list items and field values that only `wanted` has. */
 export function findMissing(present: Settings | undefined, wanted: Settings): Settings {
   const { common, rest } = splitSettings(wanted, present);
   if (common.allowed === undefined) return rest;
-  // An entry with the kubelet's timestamped directory (`/config/..2026_01_02_…/run`) applies only in a volume. The
-  // plain path `/config/run` allows more, so it counts as missing even if the timestamped form is listed.
+  // A listed path with the kubelet's timestamped directory, such as `/config/..2026_01_02_…/run`, allows only the file
+  // in a volume. It does not fully cover a wanted `/config/run`, so that plain path still counts as missing.
   const listed = new Set(present?.allowed);
   const plain = common.allowed.filter(
     (path) => !listed.has(path) && withoutDatedDirectory(path) === undefined,
@@ -373,7 +391,7 @@ export function findMissing(present: Settings | undefined, wanted: Settings): Se
   return plain.length === 0 ? rest : joinSettings(rest, { allowed: plain });
 }
 
-/** Whether `present` already contains all entries and on/off values of `wanted`. */
+/** Compares two `executables` objects: whether `present` has every list item and field value of `wanted`. */
 export function hasSettings(present: Settings | undefined, wanted: Settings = {}): boolean {
   return hasNoSettings(findMissing(present, wanted));
 }
@@ -404,14 +422,17 @@ function toFileKey(entry: AnyEntry): string {
 }
 
 /**
- * Whether the settings have a rule on callers or arguments, such as `shells: Deny`. `allowedCommands` does not count,
- * because it only allows execs that such a rule would deny.
+ * Whether `executables` restricts who may start a program or with which arguments, as `shells: Deny` does.
+ * `allowedCommands` does not count, because it restricts nothing and only lifts such restrictions for some commands.
  */
 export function hasConditions(settings: Settings | undefined): boolean {
   return CONDITIONS.some((name) => isEnabled(settings, name));
 }
 
-/** Returns the entries of all lists as the kernel stores them. The entries of `allowedCommands` are among the paths. */
+/**
+ * Returns the items of all lists in `executables`, in the form that the kernel stores. The kernel keeps commands in the
+ * same map as paths, so `paths` also holds the encoded `allowedCommands`.
+ */
 export function toListEntries(settings: Settings): { paths: ExecutablePath[]; patterns: PathPattern[] } {
   // Leave a path out of `allowed` if it is also in `allowedInScripts`. The kernel would otherwise allow it to any
   // caller.

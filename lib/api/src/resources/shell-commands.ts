@@ -14,11 +14,14 @@ import { MAX_COMMANDS_PER_CONTAINER } from './limits.ts';
  * busy.
  */
 const MAX_POLICY_COST = 6 * MAX_SHELL_TABLE_COST;
-/** The compile cost that is counted for each shell command if an identical list of commands was already compiled. */
+/**
+ * What each shell command adds to a policy's limit on compile work when its list was already compiled for another
+ * container, and so only needs to be looked up.
+ */
 const LOOKUP_COST = 20;
 /**
- * When the compile cost of a policy is added up, a list of shell commands counts as already compiled if it equals one
- * of this many recent lists. The number affects which policies are valid, so it must be the same in all releases.
+ * The work of compiling a policy's shell commands is limited. A list of commands is cheaper if it repeats one of this
+ * many preceding lists. The number therefore decides which policies are valid, and must be the same in all releases.
  */
 const REMEMBERED_LISTS = 128;
 
@@ -49,8 +52,8 @@ const entry: Check<string> = (input, at, findings) => {
         : 'a shell command in quotation marks, such as "ping -c1 {}"',
     });
   }
-  // When reading what a newer release may have written (`isTolerant`), accept any string, because that release may
-  // allow more syntax. An entry that this release considers invalid then matches no command.
+  // A newer release may allow more syntax, so accept any string when reading what it may have written (`isTolerant`).
+  // If this release finds the string invalid later, the string simply matches no shell command.
   if (findings.isTolerant) return input;
   if (!isWithinObjectLimit(input, findings)) {
     return report(findings, at, {
@@ -92,11 +95,14 @@ export function parseOperand(operand: string): string {
   return toOperand(text) === text ? operand : text;
 }
 
-/** All shell commands that a policy can give one container. `at` is the field that an error about a limit names. */
+/**
+ * The `allowedShellCommands` of one container, including those from `defaultRules` and from exceptions. If they exceed
+ * a limit, the error names the field whose path is in `at`.
+ */
 export interface JoinedShellCommands {
   /**
-   * The shell commands, as indexes into a list of the policy's distinct commands. Comparing and joining numbers is
-   * faster than doing so with long strings.
+   * The shell commands, as indexes into a list of all distinct shell commands of the policy. Numbers are used because
+   * they are faster to compare and merge than long strings.
    */
   readonly entries: ReadonlySet<number>;
   readonly at: readonly PathSegment[];

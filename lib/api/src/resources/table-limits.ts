@@ -14,7 +14,10 @@ export interface LimitedSpec {
   readonly exceptions?: readonly PolicyException[];
 }
 
-/** The shell commands of a policy, by where they are written. Each number is an index into `texts`. */
+/**
+ * A policy's `allowedShellCommands`, grouped by whether they are in `defaultRules`, a container or an exception.
+ * `texts` holds each distinct command once, and the other fields hold indexes into `texts`.
+ */
 interface ShellLists {
   readonly texts: readonly string[];
   readonly ofDefaults: readonly number[];
@@ -31,8 +34,8 @@ interface ShellException {
 }
 
 /**
- * The exceptions with shell commands. `common` has those that apply to every pod. Each of `groups` has those for one
- * workload or image, which a pod can get in addition.
+ * A policy's exceptions that list shell commands. `common` holds the exceptions that apply to every pod. Each item of
+ * `groups` holds the further exceptions that apply to one workload or image.
  */
 interface ExceptionGroups {
   readonly common: readonly ShellException[];
@@ -40,7 +43,8 @@ interface ExceptionGroups {
 }
 
 /**
- * The number of cached results. A policy is parsed again for every edit, and several times for one admission request.
+ * The most policies for which the result of checking the shell commands' size is cached. The cache helps because the
+ * same commands are checked again after every edit of a policy, and several times during one admission request.
  */
 const CACHED_VERDICTS = 256;
 const verdicts = new Map<string, ExcessiveList | undefined>();
@@ -57,7 +61,8 @@ export function* findExcessiveTable(spec: LimitedSpec): Steps<ExcessiveList | un
 
 function* judgeLists(lists: ShellLists): Steps<ExcessiveList | undefined> {
   const { exceptions, texts } = lists;
-  // Try the commands of all exceptions together first. They usually fit, and then no subset needs to be compiled.
+  // First check the shell commands of all exceptions together. They usually fit the size limits, and then every smaller
+  // combination of exceptions fits too and need not be compiled.
   const ofAll = yield* findExcessiveList(joinLists(lists, { common: exceptions, groups: [[]] }), texts);
   return ofAll && (yield* findExcessiveList(joinLists(lists, groupBySubject(exceptions)), texts));
 }
@@ -92,9 +97,9 @@ function* toShellLists({ rulesByContainer, defaultRules, exceptions = [] }: Limi
 }
 
 /**
- * Groups the exceptions that can apply to a container at the same time: those for its workload, and those for its
- * image. Checking every combination of a workload and an image would take quadratic time, so only the workload and the
- * image with the most shell commands are combined.
+ * Returns the combinations of exceptions to check against the size limits: one group for each workload, and one for
+ * each image. A container can get both kinds, but checking every pair would take quadratic time. So only one pair is
+ * added, namely the workload and the image that have the most shell commands.
  */
 function groupBySubject(exceptions: readonly ShellException[]): ExceptionGroups {
   const ofWorkloads = Map.groupBy(exceptions, ({ workload }) => workload);
@@ -112,7 +117,10 @@ function findLargest(groups: Iterable<readonly ShellException[]>): readonly Shel
   return [...groups].sort((one, other) => sizeOf(other) - sizeOf(one))[0] ?? [];
 }
 
-/** Yields the shell commands that each container would have, once for each group of exceptions. */
+/**
+ * For each group of exceptions and each container, yields all shell commands that the container would be allowed if
+ * that group applied to it.
+ */
 function* joinLists(
   { ofDefaults, ofContainers }: ShellLists,
   { common, groups }: ExceptionGroups,

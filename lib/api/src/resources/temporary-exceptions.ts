@@ -41,7 +41,7 @@ export interface TemporaryReading {
   /** The temporary exceptions. The list is empty if `problem` is set. */
   readonly exceptions: readonly PolicyException[];
   readonly problem?: string;
-  /** The validation error, if the annotation is intact but has an entry that this release rejects. */
+  /** The validation error, if the annotation is intact but holds an exception that this release rejects. */
   readonly invalidEntry?: string;
 }
 
@@ -81,7 +81,8 @@ export function temporaryDigestOf(spec: {
 }
 
 /**
- * Reads the temporary exceptions from a policy's metadata. If anything is invalid, it returns none, and the reason.
+ * Reads the temporary exceptions from a policy's annotation. If any part is invalid, the result has no exceptions at
+ * all, and `problem` says what is wrong.
  * @param entry the validator for one exception, which differs between policies and cluster policies
  */
 export function readTemporaryExceptions(

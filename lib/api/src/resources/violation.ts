@@ -94,8 +94,8 @@ export function executableKey(violation: ViolationIdentity): string {
 }
 
 /**
- * Returns how a violation's file was used, because running a file and loading it as a library are separate violations.
- * The default is `Program`, because rules that do not report the use check only execs.
+ * Returns how a violation's file was used, for example run as a program or loaded as a library. Each use is a separate
+ * violation. The default is `Program`, because `loadedAs` is absent only if the policy checks nothing but execs.
  */
 export function fileUseOf({ loadedAs = 'Program' }: Pick<ExecFacts, 'loadedAs'>): FileUse {
   return loadedAs;
@@ -107,9 +107,9 @@ type VariantFacts = Pick<
 >;
 
 /**
- * Returns the caller and the arguments of a violation, if they make it a separate record from other violations of the
- * same executable. They do if arguments are recorded, or if a rule on callers or arguments was violated. Otherwise the
- * result is empty, so all callers share one record.
+ * Returns the caller and the arguments that distinguish a violation from others of the same executable. They matter
+ * only if the arguments were recorded, or if a rule on callers or arguments, such as `shells: Deny`, was violated.
+ * Otherwise the result is empty, so that all callers are counted in one record.
  */
 export function violationVariant(facts: VariantFacts): readonly unknown[] {
   if (facts.arguments === undefined && !isConditionReason(facts.reason)) return [];
@@ -143,8 +143,8 @@ export function mergeViolation<T extends Omit<ViolationRecord, 'id'>>(known: T, 
   const latest = later(known.lastObservedTimestamp, repeat.lastObservedTimestamp);
   const [older, newer] = latest === known.lastObservedTimestamp ? [repeat, known] : [known, repeat];
   const details = { ...older, ...newer } as Writable<T>;
-  // The plugin uses these facts to suggest a setting, such as `readOnlyVolumes: Allow`. If the latest occurrence lacks
-  // a fact, do not keep the older value, because the suggested setting would not allow that occurrence.
+  // The plugin suggests a fix from these facts, such as `readOnlyVolumes: Allow` for a file on a read-only volume. Keep
+  // a fact only if the latest occurrence has it, because otherwise that fix would not allow the latest occurrence.
   for (const fact of ['readOnlyVolume', 'initFile', 'sharedMapping'] as const)
     if (newer[fact] === undefined) Reflect.deleteProperty(details, fact);
   const users = new Set([...(repeat.matchedUsers ?? []), ...(known.matchedUsers ?? [])]);
@@ -187,8 +187,8 @@ const facts = {
   /** Who made the exec (see `ExecCaller`). It is absent if the kernel could not name the caller. */
   caller: text({ max: MAX_CALLER_CHARACTERS }),
   /**
-   * True if the caller's path would let it start the program, but the caller's file was changed in the container and
-   * `drift` is `Deny`.
+   * True if the policy trusts the caller's path, but the exec was a violation because the caller's own file was changed
+   * in the container. This happens only with `drift: Deny`.
    */
   callerChanged: flag,
   /**

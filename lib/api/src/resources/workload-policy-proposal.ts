@@ -68,8 +68,9 @@ const hookCommand = object(
 export const hookCommandList = list(hookCommand, { max: MAX_HOOK_COMMANDS });
 
 /**
- * One caller that was seen to start a learned program. If both `commands` and `textVaries` are absent, at least one of
- * its execs had no recorded shell command.
+ * One caller that was seen to start a learned program. `commands` lists the shell commands that it ran, and
+ * `textVaries` means that they could not be listed. If both are absent, at least one of its execs had no recorded shell
+ * command.
  */
 export type ObservedCaller = ValueOf<typeof observedCaller>;
 
@@ -87,7 +88,7 @@ const observedCaller = object(
     outside: flag,
     /** The arguments of every exec that this caller made of the program. */
     commands: list<readonly string[]>(textCommand, { max: MAX_SAMPLED_COMMANDS }),
-    /** True if the caller's shell commands were not kept, because they vary or no rule can list them. */
+    /** True if `commands` was left out, because the caller's shell commands vary or cannot be listed in a policy. */
     textVaries: flag,
     /**
      * If the caller is an interpreter, the scripts that it was running when it made the exec. If it also made the exec
@@ -175,8 +176,8 @@ export const observation = withDefaults(
       /** For a shell or a wrapper, the commands with which it was started. Absent if an older agent reported it. */
       shellStarts: list(observedShellStart, { max: MAX_OBSERVED_SHELL_STARTS }),
       /**
-       * The programs that kept running in the container. Only the observation of the container's first program has
-       * this.
+       * The programs that kept running in the container. This field describes the whole container, so it is stored only
+       * once, in the item for the container's first program.
        */
       processes: list(observedProcess, { max: MAX_OBSERVED_PROCESSES }),
       /**
@@ -187,7 +188,8 @@ export const observation = withDefaults(
       readOnlyVolume: flag,
       initFile,
       /**
-       * The libraries and interpreters that the whole container loaded. Usually only its first program has this field.
+       * The libraries and interpreters that any program of the container loaded. This field describes the whole
+       * container, so it is usually stored only in the item for the container's first program.
        */
       loads,
     },

@@ -116,7 +116,10 @@ const displacedViolations = object(
 );
 
 export const MAX_LOST_EVIDENCE = 500;
-/** Records when violations of a workload or an image were lost. An entry with neither concerns the whole namespace. */
+/**
+ * Records when violations were lost before they reached the status. `workload` or `image` says whose violations they
+ * were. If both are absent, the violations may belong to any pod of the namespace.
+ */
 const lostEvidence = object(
   { lostAt: timestamp },
   {
@@ -124,8 +127,9 @@ const lostEvidence = object(
     image: text({ max: 1024 }),
     container: text({ max: 253 }),
     /**
-     * Set if nothing was lost, but the rules became stricter at `lostAt`, so that earlier monitoring may have missed
-     * violations. That change did not affect which shell commands are reported.
+     * Set if this item records no real loss, but a switch to stricter rules at `lostAt`. Monitoring before that time
+     * may have missed violations of the new rules. It has missed no shell command, because the new rules report no
+     * shell command that the old rules did not report.
      */
     shellsUnaffected: flag,
   },
@@ -183,7 +187,7 @@ export const workloadPolicyStatus = withDefaults(
       /** The active violations, newest first. */
       violations: list(violationRecord, { max: MAX_VIOLATION_RECORDS, key: ({ id }) => String(id) }),
       /**
-       * Counts the alerts that cannot fire, because `violations` was full and their violations were dropped. See
+       * Counts the violations that should raise an alert, but were dropped because the list `violations` was full. See
        * status/violations/displaced-violations.ts.
        */
       displacedViolations: list(displacedViolations, { max: 2 }),
@@ -192,7 +196,7 @@ export const workloadPolicyStatus = withDefaults(
       /** The acknowledged violations, with the newest acknowledgement first. */
       acknowledgedViolations: list(acknowledgedViolation, { max: MAX_VIOLATION_RECORDS }),
       conditions,
-      /** How far the violation log of each agent has been counted into this status. */
+      /** For each agent, the last report that this status includes. It keeps a violation from being counted twice. */
       mergedFrom: mergePositions,
       /** A compact form of `mergedFrom`, for many nodes. See status/violations/violation-cursors.ts. */
       mergedFromPacked: text({ max: 131_072 }),

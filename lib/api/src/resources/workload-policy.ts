@@ -57,7 +57,7 @@ const bindingFields = object(
      * named policy does not restrict that container.
      */
     namespaceDefault: flag,
-    /** The policy applies to every pod of its namespace, in addition to the pod's own. */
+    /** If true, the policy applies to every pod of its namespace, even to a pod whose label names another policy. */
     allPods: flag,
     /** If true, this is the copy of a cluster policy that holds the rules of its trial. */
     trial: flag,
@@ -116,7 +116,8 @@ const policyFields: Check<WorkloadPolicy> = mapped(
  */
 export interface Acceptance {
   /**
-   * The digest of the temporary exceptions that the controller has accepted. They may be older than the current ones.
+   * A hash of the temporary exceptions that the policy had when the controller found it valid. The exceptions may have
+   * been edited since.
    */
   readonly temporaryDigest: string | undefined;
 }
@@ -127,8 +128,9 @@ export function parseWorkloadPolicy(input: unknown): Parsed<WorkloadPolicy> {
 }
 
 /**
- * Does the same as {@link parseWorkloadPolicy}, but in steps, so that a server can answer other requests in between.
- * @param acceptance pass it if the controller has accepted the spec, to skip compiling all of its shell commands again
+ * Validates a policy like {@link parseWorkloadPolicy}, but pauses regularly, so that a server can answer other
+ * requests.
+ * @param acceptance pass it if the controller has already found the spec valid, to skip compiling its shell commands
  */
 export function* parsePolicyInSteps(input: unknown, acceptance?: Acceptance): Steps<Parsed<WorkloadPolicy>> {
   return yield* completePolicy(yield* parseInSteps(policyFields, input), acceptance);
@@ -145,9 +147,9 @@ function* completePolicy(
 }
 
 /**
- * Appends the temporary exceptions to `spec.exceptions`. If they are invalid, all are ignored. If they exceed a limit,
- * those that add rules are ignored. Neither case makes the whole policy invalid, because nodes would then keep
- * enforcing its previous version.
+ * Appends the temporary exceptions from the policy's annotation to `spec.exceptions`. If one is invalid, all are
+ * ignored. If they make the policy too large, only those without `executables` are appended. The policy stays valid in
+ * both cases, because nodes would otherwise keep enforcing its previous version.
  */
 function* withTemporaryExceptions(
   policy: WorkloadPolicy,

@@ -40,8 +40,8 @@ export interface WorkloadReference {
 /** The workload of a pod, as `workloadOfPod` names it. */
 export interface PodWorkload extends WorkloadReference {
   /**
-   * The workload as {@link workloadFromPod} guesses it from the pod's name and labels, if that differs. Agents up to
-   * 0.3.0 reported only this name, so existing exceptions may use it.
+   * Another name for the workload, which {@link workloadFromPod} guesses from the pod's name and labels. It is set only
+   * if it differs from the real one. Agents up to 0.3.0 reported only this guess, so existing exceptions may name it.
    */
   readonly alias?: WorkloadReference;
 }
@@ -82,13 +82,16 @@ export const MAX_NAME_CHARACTERS = 253;
 const TRUNCATED_SUFFIX = '-trnc';
 
 /**
- * Kubernetes keeps 58 characters before the random end of a generated pod name. So a workload name of up to this length
- * cannot have been truncated.
+ * Kubernetes cuts a generated pod name to 58 characters before it adds the random suffix. One of them is the dash after
+ * the workload's name, so a workload name of up to 57 characters is always complete.
  */
 const MIN_TRUNCATED_CHARACTERS = 57;
 /** Length of the random end that Kubernetes gives to a generated pod name. */
 const RANDOM_SUFFIX_CHARACTERS = 5;
-/** The fewest characters of `-<hash>-` that must remain in a truncated pod name for the Deployment to be recognised. */
+/**
+ * A Deployment's pods are named `DEPLOYMENT-HASH-RANDOM`, and Kubernetes truncates long names. At least this many
+ * characters of `-HASH-` must remain for the Deployment to be recognised.
+ */
 const MIN_HASH_CHARACTERS = 5;
 /**
  * Matches the name of a CronJob's Job, which ends with the scheduled time in minutes since 1970. The numbers cover the
@@ -140,8 +143,9 @@ export function workloadOfProposal(name: string): WorkloadReference | undefined 
 }
 
 /**
- * Whether `written`, a workload that an exception or a filter names, equals `other` or its `alias`. On a node without
- * an API server, only a truncated name may be known for `other`. Every name with that beginning then matches.
+ * Whether `written`, the workload that an exception or a filter names, is the workload `other` or its `alias`. A node
+ * that cannot reach the API server may know only the beginning of the name of `other`. In that case, `written` matches
+ * if its name has that beginning.
  */
 export function isSameWorkload(written: WorkloadReference, other: PodWorkload): boolean {
   const { kind, name } = fromExceptedWorkload(written);

@@ -8,7 +8,10 @@ export function isSameImage(wanted: string, reported: string): boolean {
   return one.digest === undefined ? one.tag === other.tag : one.digest === other.digest;
 }
 
-/** Like {@link isSameImage}, but a repository without tag and digest stands for all its images. */
+/**
+ * Whether the image `reported` matches `wanted`. If `wanted` has no tag or digest, as in `nginx`, every version
+ * matches.
+ */
 export function isOfImage(wanted: string, reported: string): boolean {
   const isRepository = !/[:@][^/]*$/.test(wanted);
   return isRepository ? repositoryOf(wanted) === repositoryOf(reported) : isSameImage(wanted, reported);

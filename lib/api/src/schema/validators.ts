@@ -5,7 +5,7 @@ import { fieldError, quote, type FieldError, type Parsed, type PathSegment } fro
 
 export interface Findings {
   readonly errors: FieldError[];
-  /** If set, unknown fields and values and overlong lists are not errors. See {@link tolerant}. */
+  /** If set, validation accepts unknown fields, unknown enum values and overlong lists. See {@link tolerant}. */
   readonly isTolerant?: true;
   /** If set, unknown fields are copied into the result. See {@link preserving}. */
   readonly keepsUnknown?: true;
@@ -30,7 +30,7 @@ export type ObjectOf<R extends Fields, O extends Fields> = { readonly [K in keyo
   readonly [K in keyof O]?: ValueOf<O[K]>;
 };
 
-/** The most errors that are reported for one object, so that a hostile object cannot cause one for each entry. */
+/** The most errors that are reported for one object. A hostile object could otherwise cause thousands of errors. */
 const MAX_ERRORS = 50;
 const ITEMS_PER_STEP = 32;
 
@@ -66,7 +66,8 @@ function toParsed<T>(value: T | null, { errors }: Findings): Parsed<T> {
 }
 
 /**
- * Runs an expensive part of a validator. Within {@link parseInSteps} it runs later in its own step, otherwise at once.
+ * Runs an expensive check of a validator. Normally the check runs at once. Under {@link parseInSteps}, it is queued and
+ * runs later, so that a server can do other work between the checks.
  */
 export function postpone(findings: Findings, at: PathSegment[], run: (at: PathSegment[]) => void): void {
   const place = [...at];

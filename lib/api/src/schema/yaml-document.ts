@@ -25,7 +25,10 @@ export const MAX_YAML_BYTES = 8 * 1024 * 1024;
  */
 const MAX_SEPARATORS = 600_000;
 const SEPARATOR = /[,[{]|[-?:](?=\s)|\n[ \t]*(?=[#\n])/g;
-/** The most tokens in a file, which limits text that has few separators. One entry of a list takes six tokens. */
+/**
+ * The most YAML tokens in a file. This also bounds files that have many tokens but few separators such as `,`. For
+ * comparison, one item of a list takes six tokens.
+ */
 const MAX_TOKENS = 1_500_000;
 const MAX_DOCUMENTS = 1000;
 /** Deepest nesting of a document; a policy needs seven levels. */

@@ -24,7 +24,9 @@ export interface Operand {
  */
 interface InterpreterOptions {
   readonly flag: RegExp;
-  /** Matches the start of an option whose value may be a placeholder, such as Java's `-Dname=`. */
+  /**
+   * Matches the start of an option that only sets a property, such as Java's `-Dname=`. A placeholder may follow it.
+   */
   readonly setting?: RegExp;
   /** Matches an option that takes the next word as its value. */
   readonly valued?: RegExp;

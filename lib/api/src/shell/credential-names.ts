@@ -33,7 +33,9 @@ const PROPERTIES = toSet(
    SCOPES SCRIPT SCTP SECONDS SERVER SERVICE SHELL SIZE SOURCE STORAGE STORE TABLE
    TCP TIMEOUT TTL TYPE UDP URI URL USERNAME VAR VERSION`,
 );
-/** Matches names that only end like a credential's, such as `--no-password`, `bypass` and `sort_key`. */
+/**
+ * Matches names that end like the name of a credential but hold none, such as `--no-password`, `bypass` and `sort_key`.
+ */
 const OTHER_NAMES = [
   /^(?:ask|disable|enable|no|prompt|reset|show|skip|use|with|without)_/,
   /(?:ask|band|by|com|high|low|multi|proxy_|two_?)pass$/,

@@ -15,8 +15,8 @@ const BRACES_OF_FIND_OR_XARGS = / -(?:(?:exec|ok)(?:dir)? .*|I ?['"]?)\{\}/;
 const TAKES_BRACES = /\b(?:g?awk|docker|e?grep|jq|kubectl|sed)\b/;
 
 /**
- * Explains why an entry probably does not match the command that was meant, and what to write instead. The result
- * continues a sentence that begins with the entry, and is undefined if no mistake is found.
+ * Explains why an item of `allowedShellCommands` probably does not match the command that its author meant, and what to
+ * write instead. The caller prints the result after the item. Returns undefined if no mistake is found.
  */
 export function findEntryMistake(entry: string): string | undefined {
   if (entry.includes('\\{redacted'))

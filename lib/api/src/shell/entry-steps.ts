@@ -1,8 +1,8 @@
 /**
- * Matches a shell command against an entry of `allowedShellCommands`, as a nondeterministic automaton. The entry is a
- * list of steps: a fixed byte, a `{}`, or a whole word that contains `{}{}`. Each symbol of the command (see
- * symbols.ts) moves a set of positions in that list forward. table-compiler.ts turns the same steps into the kernel's
- * table.
+ * Matches a shell command against one item of `allowedShellCommands`, which this file calls an "entry". The entry is
+ * split into "steps": fixed bytes, `{}` placeholders, and whole words that contain `{}{}`. A command can often match in
+ * several ways, so the code tracks a set of positions in those steps, and advances it for each byte of the command.
+ * table-compiler.ts turns the same steps into the kernel's lookup table.
  */
 import type { Placeholder, Quoting } from './placeholders.ts';
 import type { RedactionMark } from './redaction-mark.ts';
@@ -10,14 +10,15 @@ import { BYTE_CLASS, CLASS_SYMBOL_BASE, classOf, DIGITS, NOT_AT_WORD_START } fro
 import { advanceInWord, canEndWord, listSymbolsInWord, type WideWord } from './wide-word.ts';
 
 /**
- * One step of an entry of `allowedShellCommands`: a fixed byte, a `{}`, or a whole word that contains `{}{}`. Such a
- * word is always followed by a fixed byte, and never directly follows a placeholder.
+ * An allowed shell command is matched as a sequence of steps. Each step is a fixed byte, a `{}`, or a whole word that
+ * contains `{}{}`. The step after such a word is always a fixed byte, and the step before it is never a placeholder.
  */
 export type EntryStep = number | Placeholder | WideWord;
 
 /**
- * The byte classes that `{}` matches in each kind of quotes. Unquoted, it matches no byte above 127, because in some
- * locales such a byte is whitespace, or forms one character together with a following `|` or `;`.
+ * The classes of bytes that `{}` matches in each kind of quotes. Outside quotes, `{}` matches no byte above 127. In
+ * some locales such a byte is whitespace, or merges with a following `|` or `;`, and so would change what the command
+ * does.
  */
 const CLASSES_OF: Readonly<Record<Quoting, readonly number[]>> = {
   none: [BYTE_CLASS.plain],
@@ -38,9 +39,9 @@ const BEFORE_PLANE = 0x8e;
 const PLANES = Array.from({ length: 16 }, (_, index) => 0xa1 + index);
 
 /**
- * The matcher's position in an entry is stored as one number, `stepIndex * PLACES + state`. Within a word that has
- * `{}{}`, `state` says how much of that word has matched. Elsewhere it is the {@link TAIL} of the preceding
- * placeholder's value.
+ * Used to pack the progress of matching an allowed shell command into one number, `stepIndex * PLACES + state`. Within
+ * a word that has `{}{}`, `state` says how much of the word has matched. Elsewhere, `state` says whether the preceding
+ * placeholder's value ends inside a multibyte character (see {@link TAIL}).
  */
 const PLACES = 2 ** 16;
 
@@ -49,8 +50,9 @@ export function positionBefore(stepIndex: number): number {
 }
 
 /**
- * Advances the match of a shell command by one symbol. Returns the positions in the entry's steps that can be reached,
- * in ascending order. An empty result means that the command does not match.
+ * Reads one more symbol (a byte or a class of bytes) of a shell command that is being matched against an allowed
+ * command. `positions` says how far the match may have got in `steps`. Returns the new positions in ascending order. An
+ * empty result means that the command does not match.
  */
 export function advance(steps: readonly EntryStep[], positions: readonly number[], symbol: number): number[] {
   const next: number[] = [];
@@ -78,8 +80,8 @@ export function advance(steps: readonly EntryStep[], positions: readonly number[
 }
 
 /**
- * Advances the match of a shell command over a redacted value, and returns the positions in the entry that are reached
- * whatever that value was. Only a placeholder can match a redacted value, and fixed text of the entry never does.
+ * Continues matching a shell command against an allowed command, past one redacted value. Returns the positions in
+ * `steps` that are reached whatever the hidden value was. Only a placeholder can match a redacted value.
  */
 export function advanceOverMark(
   steps: readonly EntryStep[],
@@ -88,8 +90,9 @@ export function advanceOverMark(
 ): number[] {
   if (fit === 'unfit') return [];
   const byteClass = fit === 'quoted' ? BYTE_CLASS.doubleQuoted : BYTE_CLASS.plain;
-  // Also check the value's first byte. A placeholder does not match `-`, `+`, `@` or `=` at the start of a word, nor a
-  // digit after a byte above 127. Redaction has recorded only whether the value began with such a sign.
+  // A placeholder does not match `-`, `+`, `@` or `=` at the start of a word, nor a digit after a byte above 127. So
+  // the value's first byte needs its own check. That byte is hidden, so test `+` if redaction recorded that the value
+  // began with one of those signs, and test `0` otherwise.
   const firstByte = isSigned ? PLUS : ZERO;
   const reached = positions.flatMap((position) => {
     if (fit === 'wide' && !isWord(steps[Math.floor(position / PLACES)])) return [];
@@ -101,7 +104,10 @@ export function advanceOverMark(
   return [...new Set(reached)];
 }
 
-/** Returns all positions in the entry's steps that can be reached from `positions` by reading any further text. */
+/**
+ * Returns every position in an allowed shell command that a match can reach from `positions`, if the next part of the
+ * command may be any text.
+ */
 export function advanceOverAny(steps: readonly EntryStep[], positions: readonly number[]): number[] {
   // The loop also visits the positions that it adds.
   const reached = new Set(positions);
@@ -124,9 +130,9 @@ function toNextTail(tail: number, symbol: number): number {
 }
 
 /**
- * Returns the symbols for which a table needs transitions from these positions in an entry. They are the next fixed
- * byte, the byte classes that an adjacent placeholder matches, and single bytes that it treats differently from their
- * class. Keep the descending order: it determines how a table's states are numbered, and so a policy's digest.
+ * Returns the bytes and byte classes that can affect the match at these positions of an allowed shell command. The
+ * kernel's lookup table needs a transition for each. Keep the result in descending order, because the order decides how
+ * the table's states are numbered, and that numbering is part of a policy's digest.
  */
 export function symbolsAt(steps: readonly EntryStep[], positions: readonly number[]): number[] {
   const symbols = new Set<number>();

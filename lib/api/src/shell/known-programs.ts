@@ -6,7 +6,9 @@ interface WrapperSyntax {
   readonly valued?: string;
   /** The number of operands before the command, such as 1 for the duration in `timeout 5 ls`. */
   readonly operands?: number;
-  /** Whether the command can start below another root directory, where its path names another file. */
+  /**
+   * Set if the wrapper can change the root directory, as `chroot` does. The command's path may then name another file.
+   */
   readonly changesRoot?: true;
 }
 
@@ -132,38 +134,40 @@ const LOADERS = [
 ];
 
 /**
- * The tools that start no other program, and so are harmless when busybox or the multi-call `coreutils` runs as one of
- * them. List only tools that every build of coreutils has. If it is started under a name that it lacks, coreutils runs
- * the tool that its first argument names, which could be `env`.
+ * The tools that start no other program. The single-binary builds of busybox and coreutils are harmless when they act
+ * as one of these tools. List only tools that every build of coreutils includes. If coreutils is started under the name
+ * of a missing tool, it runs the tool in its first argument instead, and that could be `env`.
  */
 const APPLETS =
   `base64 basename cat chgrp chmod chown cksum cp cut date dd df dirname du echo expr false head id ln ls
   md5sum mkdir mkfifo mktemp mv nproc printenv printf pwd readlink realpath rm rmdir seq sha1sum sha256sum sha512sum
   sleep stat stty sync tail tee test touch tr true tty uname uniq wc whoami`.split(/\s+/);
 /**
- * Further tools that are harmless only in busybox. Unlike coreutils, busybox refuses to run under a name that it lacks,
- * and its `sed` and `sort` cannot start a program.
+ * Further tools that start no other program, but only when busybox provides them. busybox exits if it is started under
+ * the name of a tool that it lacks, whereas coreutils could then run `env`. Also, busybox's `sed` and `sort` lack the
+ * GNU features that start a program.
  */
 const BUSYBOX_APPLETS =
   `bunzip2 bzip2 clear cmp diff egrep fgrep free grep gunzip gzip hostname ifconfig kill netstat
   nslookup pgrep pidof ping ping6 ps sed sort traceroute unzip uptime which zcat`.split(/\s+/);
 
 /**
- * The sets of file names that the kernel needs for `shells: Deny`. `mark` is the letter that precedes a set's entries
- * in the kernel's allow-list. The application may not start the `restricted` programs, but the `callers` may. A dynamic
- * loader is not among the `callers`, because any program that it started appears to be the loader.
+ * The sets of file names that the kernel needs for `shells: Deny`. The kernel stores each name with its set's `mark` as
+ * a prefix. The programs in `restricted` may be started by the programs in `callers`, but not by the application.
+ * `callers` omits the dynamic loaders, because an application that a loader started has the loader's path.
  */
 export const SHELL_NAMES = {
   restricted: { mark: 'N', names: new Set([...KNOWN_PROGRAMS.keys(), ...LOADERS]) },
   callers: { mark: 'W', names: new Set(KNOWN_PROGRAMS.keys()) },
-  // toybox is not in this set, so its `argv[0]` is never trusted. If toybox is started under a name that it lacks, it
-  // follows that symbolic link and runs the tool that the link's target names.
+  // The kernel trusts the `argv[0]` of these files to say which tool runs. toybox is left out: if its `argv[0]` is not
+  // one of its tools, it follows that name as a symbolic link, and so could run a shell under a harmless name.
   busybox: { mark: 'M', names: new Set(['busybox', 'busybox.static']) },
   coreutils: { mark: 'O', names: new Set(['coreutils']) },
   applets: { mark: 'A', names: new Set(APPLETS) },
   busyboxApplets: { mark: 'B', names: new Set(BUSYBOX_APPLETS) },
-  // These coreutils tools can start programs, but are not wrappers like `env`. In Red Hat's UBI images, each is a
-  // script that runs the multi-call `coreutils`, and the application may start those scripts.
+  // These coreutils tools can start programs, but are not wrappers. If one `coreutils` binary provides all tools, as in
+  // Red Hat's UBI images, they run the same file as `env`. The kernel recognises them by their process name, so that
+  // they are not trusted to start a shell as `env` is.
   startingTools: { mark: 'U', names: new Set(['install', 'runcon', 'sort', 'split']) },
 } as const;
 
@@ -177,8 +181,8 @@ export const DIGESTED_SHELL_NAMES = [
 ] as const;
 
 /**
- * The shells to which `allowedShellCommands` applies. The executed file must have a name in `files`, and its `argv[0]`
- * must have a name in `started`.
+ * The shells to which `allowedShellCommands` applies. An exec must meet two conditions: the executed file's name is in
+ * `files`, and the name in `argv[0]` is in `started`. One example is `busybox` started as `sh`.
  */
 export const POSIX_SHELL_NAMES = {
   files: { mark: 'X', names: [...KNOWN_PROGRAMS.keys()].filter(hasPosixShell) },
@@ -205,7 +209,10 @@ export function isHarmlessApplet(path: string, startedAs: string): boolean {
   return hasShellName(applet, 'applets') || hasShellName(applet, 'busyboxApplets');
 }
 
-/** Whether a hard link of a multi-call binary may act as a shell or a wrapper under this `argv[0]`. */
+/**
+ * Whether a binary that picks its tool by `argv[0]`, as busybox does, may act as a shell or a wrapper when its
+ * `argv[0]` is `startedAs`.
+ */
 export function mayStartAsShell(startedAs: string): boolean {
   const applet = appletOf(startedAs);
   if (new TextEncoder().encode(applet).length > MAX_STARTED_NAME_BYTES) return true;

@@ -103,7 +103,7 @@ export function codeUseOf(name: string): CodeUse | undefined {
 }
 
 function isStarter(name: string): boolean {
-  // `isLauncher` is true for every `.sh` file, but a script does not necessarily run its arguments.
+  // Exclude shell scripts first. `isLauncher` below accepts every `.sh` file, but a script need not run its arguments.
   if (name.endsWith('.sh')) return false;
   return isLauncher(name) || STARTERS.has(name) || LOADER_NAME.test(name);
 }

@@ -1,6 +1,6 @@
 // Holds the results of checking whether the placeholders in one entry of `allowedShellCommands` are safe.
 
-/** Thrown to reject an entry. The message is a clause that says why its placeholders are not safe. */
+/** Thrown if an item of `allowedShellCommands` has an unsafe placeholder. The message says why it is unsafe. */
 export class Refusal extends Error {}
 
 /**
@@ -11,18 +11,21 @@ export class Refusal extends Error {}
 export const REACH = { none: 0, plain: 1, wide: 2 } as const;
 
 export class PlaceholderFindings {
-  /** What an attacker could still do by choosing a placeholder's value, although the entry is accepted. */
+  /** The warnings for a shell command that is valid: what an attacker could still do with a placeholder's value. */
   readonly risks = new Set<string>();
   /** The programs and scripts that can receive a placeholder's value, and whose behaviour is not known. */
   readonly unknownPrograms = new Set<string>();
   /** True if a value with spaces and shell syntax can reach a program that runs it, so that any command is possible. */
   opensShell = false;
-  /** True if the entry uses syntax that release 0.4.0 rejects, which matters for a rollback. */
+  /**
+   * True if the shell command uses syntax that release 0.4.0 rejects, so that it would block a rollback to that
+   * release.
+   */
   isNewer = false;
 
   /**
-   * Records the risk that a command runs a placeholder's value as code. `reach` is a value of `REACH`, and with
-   * `REACH.none` no placeholder's value gets to the command, so nothing is recorded.
+   * Records the warning that a command runs its arguments or input as code. `reach` says which kind of placeholder can
+   * supply them. Nothing is recorded for `REACH.none`, which means that no placeholder's value gets to the command.
    */
   addCodeRisk(clause: string, reach: number): void {
     if (reach !== REACH.none) this.risks.add(clause);

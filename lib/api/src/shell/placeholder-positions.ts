@@ -1,7 +1,7 @@
 /**
- * Finds out how the shell reads each placeholder in an entry of `allowedShellCommands`. Only the syntax that this file
- * names is accepted, because dash, bash and busybox read it alike and cannot evaluate a value in it. All other syntax
- * is refused.
+ * Finds out how a shell reads each placeholder in an item of `allowedShellCommands`. Only a small part of shell syntax
+ * is accepted: the part that dash, bash and busybox read alike, and in which they cannot run a placeholder's value. An
+ * item with any other syntax is invalid, because it is not known to be safe.
  */
 import { parse, type AndOr, type Command, type PipelineNode, type Redirection } from 'unbash';
 import type { Assignment, Statement, Word, WordPart } from 'unbash';
@@ -28,7 +28,7 @@ interface LocatedPlaceholder extends Range {
 
 interface AcceptedEntry {
   readonly ok: true;
-  /** The placeholders, in the order in which they appear in the entry. */
+  /** The placeholders of the shell command, from left to right. */
   readonly placeholders: readonly LocatedPlaceholder[];
   readonly findings: PlaceholderFindings;
 }
@@ -41,7 +41,9 @@ export type PlaceholderPositions = AcceptedEntry | { readonly ok: false; readonl
  */
 const STAND_IN = 'xx';
 const MAX_PLACEHOLDERS = 16;
-/** The most opening brackets in an entry. It bounds the nesting that the parser has to follow. */
+/**
+ * The most opening brackets in an item of `allowedShellCommands`. It limits how deeply the shell parser must recurse.
+ */
 const MAX_BRACKETS = 32;
 /**
  * Matches a simple variable such as `$HOME`. It excludes `$_`, `$BASH…` and `$ZSH…`, which can hold parts of the
@@ -61,7 +63,10 @@ const FILE_OPERATORS = new Set(['<', '>', '>>', '>|', '&>', '&>>']);
  * later command could expand the placeholder's value.
  */
 const KEEPS_VARIABLES = new Set([':', 'break', 'continue', 'set', 'times']);
-/** A placeholder in a redirection below this directory is a risk, because bash opens a connection for `/dev/tcp/…`. */
+/**
+ * Redirecting to a placeholder below this directory is a risk, because for a path such as `/dev/tcp/HOST/PORT` bash
+ * opens a network connection.
+ */
 const DEVICES = '/dev/';
 /**
  * Matches database clients. They can run most of their arguments as code, but not a password that is attached to its
@@ -91,7 +96,10 @@ export function locatePlaceholders(entry: string): PlaceholderPositions {
   }
 }
 
-/** Walks through the commands of one entry from left to right, and throws a {@link Refusal} at anything unsafe. */
+/**
+ * Finds the placeholders in one item of `allowedShellCommands`, by visiting its commands from left to right. It throws
+ * a {@link Refusal} if a placeholder is unsafe.
+ */
 class PlaceholderFinder {
   private readonly entry: string;
   private readonly source: string;
@@ -99,17 +107,21 @@ class PlaceholderFinder {
   private readonly placeholders: LocatedPlaceholder[] = [];
   private readonly findings = new PlaceholderFindings();
   /**
-   * The files into which a placeholder's value may have been written. From the first placeholder on, every fixed
-   * argument and redirection target counts. Only file names are kept, because one file can have several paths.
+   * The names of the files into which a placeholder's value may have been written. To be safe, every fixed argument and
+   * redirection target from the first placeholder on is treated as such a file. Directories are dropped, because
+   * different paths can lead to the same file.
    */
   private readonly touchedFiles = new Set<string>();
-  /** The words that only pass a credential to a program, which is assumed neither to run it nor to pass it on. */
+  /**
+   * The words that only pass a credential, such as `PGPASSWORD={}{}`. Their placeholders are not reported as risks,
+   * because a program is assumed neither to run a credential nor to pass it on.
+   */
   private readonly credentials: Range[] = [];
   /** True while visiting a command whose input comes from a pipe, or from a redirection of the group around it. */
   private hasInput = false;
   /**
-   * True while visiting a background command (`COMMAND &`) that precedes all placeholders. It keeps running, so it can
-   * still read the values that later commands write.
+   * True while visiting a background command (`COMMAND &`) that comes before the first placeholder. Such a command
+   * keeps running, so it could read a placeholder's value that a later command writes to a file.
    */
   private precedesValues = false;
   /** True once a placeholder's value has chosen the working directory, as in `cd {}`. */
@@ -214,7 +226,8 @@ class PlaceholderFinder {
       return this.readAssignment(word);
     });
     const targets = command.redirects.map((redirect) => this.readRedirect(redirect));
-    // In dash, `&>` ends the command, so a word after its target would start as the next program.
+    // Reject words after `&> FILE`. bash passes them as arguments, but dash ends the command at the `&`, and would run
+    // such a word as the next program.
     const both = command.redirects.find(({ operator }) => operator.startsWith('&'));
     if (both !== undefined && (command.args.at(-1) ?? command.name ?? both).pos > both.pos)
       throw new Refusal('shells differ in how they read a word after &>');
@@ -256,7 +269,7 @@ class PlaceholderFinder {
     }
     const credentials = variables.filter((word) => this.isCredential(nameOf(word)));
     if (!DATABASE_CLIENT.test(name?.value ?? '')) return credentials;
-    // After an option such as `-e`, a word that looks like `-pSECRET` may be that option's value, which is run as code.
+    // In `mysql -e -pSECRET`, the last word is not a password. It is the value of `-e`, which the client runs as code.
     const mayBeValue = (at: number): boolean =>
       /^(?:-[a-zA-Z]*e|--(?:e|init)[\w-]*)$/.test(args[at - 1]?.text ?? '');
     return [...credentials, ...args.filter((word, at) => PASSWORD_OPTION.test(word.text) && !mayBeValue(at))];
@@ -273,8 +286,8 @@ class PlaceholderFinder {
   }
 
   /**
-   * Returns the `REACH` of the most permissive placeholder whose value can get to a command, whether as an argument, as
-   * input, or through a file or the working directory.
+   * Returns the most permissive kind of placeholder (see `REACH`) whose value can get to this command. A value can get
+   * there as an argument, as input, through a file, or through the working directory.
    */
   private findReach(command: Command, operands: readonly Operand[]): number {
     if (this.precedesValues && command.redirects.some(isInput)) return REACH.wide;
@@ -344,7 +357,8 @@ class PlaceholderFinder {
       throw new Refusal(`shells differ in how they read ${this.show(redirect)}`);
     const operand = this.readWord(target);
     const { beforePlaceholder, isExpanded } = operand;
-    // bash expands the word after `>&` twice, so it could evaluate a value there.
+    // Allow a placeholder only after a redirection to or from a file. After `>&`, bash expands the word twice, so it
+    // could run shell syntax in the placeholder's value.
     if (!FILE_OPERATORS.has(operator) && (beforePlaceholder !== undefined || isExpanded === true))
       throw new Refusal(`a placeholder follows ${operator}`);
     if (
@@ -409,8 +423,8 @@ class PlaceholderFinder {
   }
 
   /**
-   * Checks a glob in a word with a placeholder. Only `*` and `?` are accepted, because a value could add words to
-   * `{a,b}` or characters to `[ab]`.
+   * Checks the wildcards in a word that also has a placeholder. Only `*` and `?` are accepted. Braces and brackets are
+   * rejected, because the placeholder's value could add alternatives to `{a,b}` or characters to `[ab]`.
    */
   private checkPattern(word: Word, pattern: string): void {
     if (this.entry.slice(word.pos, word.end).includes(PLACEHOLDER + MAY_BE_EMPTY))
@@ -426,14 +440,16 @@ class PlaceholderFinder {
     const active = ACTIVE_CHARACTERS[piece.quoting];
     const written = this.entry.slice(piece.pos, piece.end);
     if (!active?.test(this.textOf(piece))) return;
-    // In the GBK encoding, the last byte of a value can form one character with the backslash after it, and so hide it.
+    // Reject a backslash escape directly after `{}`, as in `"{}\$x"`. In the GBK encoding, the value's last byte can
+    // form one character with the backslash. The shell would then no longer treat the `$` as escaped.
     if (piece.quoting === 'double' && /\{\}\\["$`\\]/.test(written))
       throw new Refusal(
         `in ${this.show(word)}, a value could hide the backslash after it; write ${WIDE_PLACEHOLDER}`,
       );
     const start = piece.pos === word.pos ? written.replace(/^~\//, '/') : written;
-    // Remove escapes and placeholders, to see whether special characters remain. A backslash before a placeholder must
-    // remain and be refused, because it would escape the first character of the value.
+    // Remove escapes and placeholders, to see whether any special character remains. Keep a backslash that stands
+    // before a placeholder, so that the check below throws. That backslash would escape the first character of the
+    // value.
     const unescaped = start.replaceAll(/\\\{\}|\\.|\{\}/gs, (match) =>
       match.length > PLACEHOLDER.length ? '\\' : '',
     );
@@ -485,7 +501,8 @@ class PlaceholderFinder {
   }
 
   private toTextPiece(range: Range, quoting: Quoting): Piece {
-    // Refuse a `$` that the parser took for plain text, because zsh has further expansions, such as `$=name`.
+    // Reject a `$` that the parser took for plain text. zsh has expansions that the parser does not know, such as
+    // `$=name`.
     if (/(?<!\\)\$./s.test(this.textOf(range)))
       throw new Refusal(`shells differ in how they read ${this.show(range)}`);
     return { kind: 'text', quoting, pos: range.pos, end: range.end };

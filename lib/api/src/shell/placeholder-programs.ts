@@ -1,8 +1,8 @@
 /**
- * Checks what the commands in an entry of `allowedShellCommands` do with a placeholder's value. A command is refused if
+ * Checks what the commands in an item of `allowedShellCommands` do with a placeholder's value. The item is invalid if
  * the shell could run the value, or if the value would be a program or an interpreter's code. A program that is known
- * to run its arguments is reported as a risk. Any other program is accepted and reported as unknown, because the
- * programs of all applications cannot be listed.
+ * to run its arguments causes a warning. Any other program is accepted and reported as unknown, because no list can
+ * cover the programs of all applications.
  */
 import { quote } from '../schema/field-error.ts';
 import { findInterpretedCode, isPlainAwk, isPlainSed, type Operand } from './code-operands.ts';
@@ -10,13 +10,13 @@ import { Refusal, type PlaceholderFindings } from './placeholder-findings.ts';
 import { namesShell, parseWrapperCall } from './known-programs.ts';
 import { codeUseOf, operandUseOf, toSet, toUsualName } from './operand-use.ts';
 
-/** Describes how the values of placeholders can reach one command of an entry. */
+/** Describes how placeholder values can get to one of the commands within an item of `allowedShellCommands`. */
 export interface CommandInputs {
-  /** True if an earlier command, or an assignment or a redirection of this command, has a placeholder. */
+  /** True if a placeholder occurs in an earlier command, or in an assignment or a redirection of this command. */
   readonly followsPlaceholder: boolean;
-  /** The `REACH` of the most permissive placeholder whose value can get to the command's arguments, input or files. */
+  /** The most permissive kind of placeholder (see `REACH`) whose value can get to this command. */
   readonly reach: number;
-  /** Whether the named variable, such as `PGPASSWORD`, only passes a credential to its program, and so is not run. */
+  /** Whether a variable, such as `PGPASSWORD`, only passes a credential to a program. Such a value is never run. */
   readonly isCredential: (name: string) => boolean;
 }
 
@@ -27,9 +27,15 @@ const UNSAFE_BUILTINS = toSet(
    nocorrect noglob popd print pushd r read readarray readonly rehash repeat return sched setopt shift shopt trap
    type typeset unalias unhash unsetopt vared wait whence zle zmodload zparseopts zstyle`,
 );
-/** Builtins that change the shell's state. They are accepted only before the first placeholder. */
+/**
+ * Builtins that change the shell's variables or run a file in the shell itself. They are accepted only before the first
+ * placeholder, because later they could run a placeholder's value.
+ */
 const PREPARING_BUILTINS = toSet('. export source unset');
-/** Builtins that may not get a placeholder, because zsh evaluates some of their arguments as arithmetic. */
+/**
+ * Builtins whose arguments must not contain a placeholder. zsh evaluates some of their arguments as arithmetic, so it
+ * would treat the placeholder's value as an expression and not as data.
+ */
 const BUILTINS_WITHOUT_PLACEHOLDERS = toSet('exit pwd ulimit umask');
 /**
  * The operators of `test` that may take a placeholder, because their operand is only a file name or a string. Other
@@ -66,14 +72,17 @@ const CODE_VARIABLE =
 /** Matches the variables for locale and time zone, whose values are never run. */
 const DATA_VARIABLE = /^(?:LANG|LANGUAGE|LC_[A-Z]+|TZ)$/;
 
-/** The wrappers of daemontools. They take one operand and no options, and `shells: Deny` does not restrict them. */
+/**
+ * Wrappers from the daemontools family, as in `setuidgid USER COMMAND`. Each takes exactly one argument before its
+ * command. `shells: Deny` does not restrict these wrappers.
+ */
 const ONE_OPERAND_WRAPPERS = toSet('envdir envuidgid s6-envdir setuidgid');
 /**
  * The wrappers whose command could have placeholders in release 0.4.0. That release also required the wrapper's own
  * arguments to be fixed, and each option's value to be a separate word.
  */
 const RELEASED_WRAPPERS = toSet('env gosu ionice nice nohup setsid stdbuf su-exec timeout');
-/** For each wrapper, the options that take no value and do not change which command it starts. */
+/** The harmless options of each wrapper, such as `env -i`. They take no value, and do not change which command runs. */
 const WRAPPER_FLAGS = new Map([
   ['env', /^-i$/],
   ['flock', /^(?:-[nosx]+|--nonblock)$/],
@@ -84,13 +93,14 @@ const WRAPPER_FLAGS = new Map([
   ['timeout', /^--(?:foreground|preserve-status)$/],
 ]);
 /**
- * Wrappers whose own arguments may safely be placeholders, as in `timeout {} ls`. The arguments of other wrappers
- * choose a user, a directory or variables, so a placeholder there is a risk.
+ * Wrappers whose own arguments may safely be placeholders, such as the duration in `timeout {} ls`. For any other
+ * wrapper, such a placeholder is a risk, because its value could choose a user, a directory or environment variables.
  */
 const WRAPPERS_WITH_DATA_OPERANDS = toSet('flock ionice nice stdbuf taskset timeout');
 
 /**
- * Checks one command of an entry. It records risks in the findings, and throws a {@link Refusal} at anything unsafe.
+ * Checks one of the commands within an item of `allowedShellCommands`. It throws a {@link Refusal} if a placeholder is
+ * unsafe, and adds lesser risks to `findings` as warnings.
  */
 export class CommandReview {
   /** The programs and the script that the command runs. */
@@ -126,8 +136,9 @@ export class CommandReview {
   }
 
   /**
-   * Checks a call of a shell builtin. Returns false if the name needs no special check, because it is an ordinary
-   * program or a builtin that is safe with any argument, such as `echo`.
+   * Checks that a shell builtin cannot run a placeholder's value, and throws if it can. Returns true if `name` is a
+   * builtin that needed this check. Returns false for ordinary programs, and for builtins such as `echo` that are
+   * always safe.
    */
   private readBuiltin(name: string, operands: readonly Operand[]): boolean {
     if (UNSAFE_BUILTINS.has(name))
@@ -238,8 +249,8 @@ export class CommandReview {
   }
 
   /**
-   * Searches a program's arguments for signs that a placeholder becomes a command, because any program can start
-   * another.
+   * Checks whether a program's arguments look as if it would run a placeholder's value, as in `tool --command {}` or
+   * `tool python3 -c {}`. Even unknown programs get this check, because any program can start another one.
    */
   private readOtherOperands(name: string, operands: readonly Operand[]): void {
     for (const option of listOptionsOfPlaceholders(operands)) {

@@ -9,7 +9,7 @@ export const PLACEHOLDER = '{}';
 export const WIDE_PLACEHOLDER = '{}{}';
 /** Written before `{}{}` and outside quotes, as in `-?{}{}`, this lets the value be a negative number. */
 export const MAY_BE_NEGATIVE = '-?';
-/** Written after `{}{}` and outside quotes, as in `{}{}?`, this lets the value be empty. */
+/** The suffix that lets a placeholder match an empty value, as in `{}{}?`. It works only outside quotes. */
 export const MAY_BE_EMPTY = '?';
 
 export type Quoting = 'none' | 'double' | 'single';

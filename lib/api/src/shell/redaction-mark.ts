@@ -8,11 +8,11 @@ import { BYTE_CLASS, classOf, NOT_AT_WORD_START } from './symbols.ts';
 
 export interface RedactionMark {
   /**
-   * Which placeholders match the hidden value:
-   * - `plain`: all of them.
-   * - `quoted`: `{}{}`, and `{}` within the same quotes as the value.
-   * - `wide`: only `{}{}`.
-   * - `unfit`: none.
+   * Which placeholders would match the redacted value:
+   * - `plain`: every placeholder matches.
+   * - `quoted`: `{}{}` matches. `{}` matches only if it is in the same kind of quotes as the value was.
+   * - `wide`: only `{}{}` matches.
+   * - `unfit`: no placeholder matches.
    */
   readonly fit: 'plain' | 'quoted' | 'wide' | 'unfit';
   /** True if the value begins with `-`, `+`, `@` or `=`, which no placeholder matches at the start of a word. */
@@ -60,8 +60,8 @@ function findFit(written: string, quoting: Quoting): RedactionMark['fit'] {
   if (classes.size === 0) return 'plain';
   const confusesBash = quoting !== 'single' && MARKS_OF_BASH.some((each) => written.includes(each));
   if (confusesBash || !WIDE_VALUE[quoting].test(written)) return 'unfit';
-  // Remove the character classes that `{}` matches within these quotes. If any class remains, the value needs `{}{}`.
-  // Non-ASCII characters always remain, because whether `{}` matches one depends on the bytes around it.
+  // Remove the character classes that `{}` matches within these quotes. If any class remains, only `{}{}` matches the
+  // value. The non-ASCII class is never removed, because `{}` matches such characters only next to certain bytes.
   if (quoting !== 'none') classes.delete(BYTE_CLASS.doubleQuoted);
   if (quoting === 'single') classes.delete(BYTE_CLASS.singleQuoted);
   return classes.size === 0 ? 'quoted' : 'wide';
@@ -106,7 +106,9 @@ export function replaceMarks(text: string, replacement: string): string {
   return text.replaceAll(MARK, '\0').replaceAll(/\0+/g, () => replacement);
 }
 
-/** Whether a redacted command could be the given command, if each marker may stand for any text. */
+/**
+ * Whether a recorded command with redacted values could be equal to `command`, if each hidden value may be any text.
+ */
 export function mayStandFor(redacted: readonly string[], command: readonly string[]): boolean {
   return (
     redacted.length === command.length && redacted.every((each, index) => mayBe(each, command[index] ?? ''))

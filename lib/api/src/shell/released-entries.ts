@@ -49,7 +49,10 @@ export function toReleasedEntry(entry: string): string | undefined {
   return review.ok && !review.isNewer ? plain : undefined;
 }
 
-/** Whether a policy's shell commands exceed the limits of release 0.4.0, not counting the entries that it rejects. */
+/**
+ * Whether a policy has too many or too complex shell commands for release 0.4.0. Shell commands whose syntax that
+ * release does not accept are not counted.
+ */
 export function exceedsReleasedLimits({
   rulesByContainer,
   defaultRules,
@@ -87,9 +90,9 @@ function acceptedEntriesOf(listing: Listing | undefined): string[] {
 }
 
 /**
- * Measures a shell command table in the two units that release 0.4.0 limits. `edges` counts, for each state, one for
- * each byte class that is not rejected and one for each byte that differs from its class. `pairs` counts the map
- * entries for those edges, each of which covers two neighbouring byte values.
+ * Measures compiled shell commands as release 0.4.0 does when it checks its size limits. `edges` is the number of
+ * transitions: each state has one for each accepted class of bytes, and one for each byte that differs from its class.
+ * `pairs` is the number of BPF map entries for those transitions. One map entry covers two neighbouring byte values.
  */
 function measureAsReleased(table: ShellTable): { edges: number; pairs: number } {
   const size = { edges: 0, pairs: 0 };
@@ -105,8 +108,9 @@ function measureAsReleased(table: ShellTable): { edges: number; pairs: number } 
     for (const [byteClass, bytes] of BYTES_BY_CLASS.entries()) {
       const byNext = Map.groupBy(bytes, (byte) => nextByByte[byte]);
       const rejected = byNext.get(REJECTED)?.length ?? 0;
-      // The edge for a byte class leads to the state that most bytes of that class lead to. Control characters have no
-      // such edge, because no placeholder of release 0.4.0 matches them.
+      // Release 0.4.0 has one transition for all bytes of a class that lead to the most common next state, and `usual`
+      // counts those bytes. Control characters get no shared transition, because no placeholder of that release matches
+      // them.
       const usual =
         byteClass === BYTE_CLASS.control
           ? rejected

@@ -16,21 +16,21 @@ import {
   type Transition,
 } from './shell-table.ts';
 
-/** The most entries that release 0.4.0 accepts in the table of one container. */
+/** The most BPF map entries that release 0.4.0 accepts for the compiled shell commands of one container. */
 const MAX_PAIRS = 16_384;
 const MARK = 'T';
 const STATE_VALUES = 2 ** 16;
 /**
- * Two control characters, by which a table with `{}{}` is recognized. Only that placeholder matches control characters,
- * so only there does one transition cover both.
+ * Two control characters that reveal whether a compiled table uses `{}{}`. No other placeholder matches control
+ * characters, so a single transition that covers both of them can only come from `{}{}`.
  */
 const CONTROL_BYTES = { first: 0x02, last: 0x03 };
 
 export interface PairTransition {
   readonly state: number;
   /**
-   * Release 0.4.0 stores one entry for every two neighbouring byte values. This entry is for the input bytes `2 * pair`
-   * and `2 * pair + 1`.
+   * Which input bytes this BPF map entry is for, namely `2 * pair` and `2 * pair + 1`. Release 0.4.0 stores the
+   * transitions for two neighbouring byte values in one entry.
    */
   readonly pair: number;
   /**
@@ -41,7 +41,8 @@ export interface PairTransition {
 }
 
 /**
- * Converts a table to the form of release 0.4.0. Returns undefined if it uses `{}{}` or is too large for that release.
+ * Converts a lookup table for shell commands into the format of release 0.4.0. Returns undefined if the table uses
+ * `{}{}`, or is too large for that release.
  */
 export function toPairTransitions(table: ShellTable): PairTransition[] | undefined {
   const transitions: PairTransition[] = [];
@@ -64,7 +65,10 @@ function isOfWidePlaceholder({ first, last }: Transition): boolean {
   return first <= CONTROL_BYTES.first && last >= CONTROL_BYTES.last;
 }
 
-/** Converts a table from the form of release 0.4.0. Returns undefined if the result would be too large. */
+/**
+ * Converts a lookup table for shell commands from the format of release 0.4.0 into the current format. Returns
+ * undefined if the result would be too large.
+ */
 export function fromPairTransitions(transitions: readonly PairTransition[]): ShellTable | undefined {
   const byState = Map.groupBy(transitions, ({ state }) => state);
   let lastState = START_STATE;
@@ -85,8 +89,8 @@ export function fromPairTransitions(transitions: readonly PairTransition[]): She
 }
 
 /**
- * Returns the strings that represent a shell command table in the digest of an allow-list. Each begins with `T`, which
- * no other entry of an allow-list does, so they cannot collide.
+ * Converts compiled shell commands into strings that are hashed together with an allow-list's paths. Each string begins
+ * with `T`, so it cannot be confused with any other item of the allow-list.
  */
 export function toDigestedTexts(table: ShellTable): string[] {
   const pairs = toPairTransitions(table);

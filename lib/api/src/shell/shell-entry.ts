@@ -9,13 +9,16 @@ import { MAY_BE_EMPTY, PLACEHOLDER, WIDE_PLACEHOLDER } from './placeholders.ts';
 import { findSignedMarks, hasMark, marksOf, type RedactionMark, splitAtMarks } from './redaction-mark.ts';
 import { END_OF_TEXT, NOT_AT_WORD_START, SIGNS, toBytes } from './symbols.ts';
 
-/** The longest entry. With `/bin/sh -c --` before it, such a command is still short enough for the kernel to read. */
+/**
+ * The longest item of `allowedShellCommands`. The kernel can still read a command of this length when `/bin/sh -c --`
+ * precedes it.
+ */
 export const MAX_SHELL_ENTRY_BYTES = 1000;
 
 /**
- * The most credentials in one shell command that may begin with `-`, `+`, `@` or `=` at the same time. A placeholder
- * does not match those signs, so each needs a variant of the entry. That makes five times as many entries per
- * credential.
+ * The most credentials in one shell command that may all begin with `-`, `+`, `@` or `=`. A placeholder does not match
+ * those characters, so the policy must list a variant of the command for each combination. The limit is low because one
+ * credential needs 5 variants, and two need 25.
  */
 export const MAX_SIGNED_VALUES = 2;
 
@@ -29,12 +32,13 @@ export type EntryReview =
   | {
       readonly ok: true;
       /**
-       * What an attacker could still do by choosing a placeholder's value. Users see these texts as warnings whenever
-       * they write the entry into a policy.
+       * The warnings to show when a user adds this shell command to a policy. Each says what an attacker could still do
+       * by choosing a placeholder's value.
        */
       readonly risks: readonly string[];
       /**
-       * True if `{}{}` or a quoted `{}` reaches a program that runs the value, so that the entry allows any command.
+       * True if this item of `allowedShellCommands` in effect allows any command, because a program runs the value of a
+       * `{}{}` or of a quoted `{}`.
        */
       readonly opensShell: boolean;
       /** The programs and scripts that can receive a placeholder's value, and whose behaviour is not known. */
@@ -56,7 +60,7 @@ export function reviewEntry(entry: string): EntryReview {
   return { ok: true, risks: [...risks], opensShell, unknownPrograms: [...unknownPrograms], isNewer };
 }
 
-/** Returns why a string is not a valid entry of `allowedShellCommands`, or undefined if it is valid. */
+/** Returns why a string is not valid in `allowedShellCommands`, or undefined if it is valid. */
 export function findEntryProblem(entry: string): InputProblem | undefined {
   const problem = findTextProblem(entry);
   if (problem !== undefined) return problem;
@@ -86,8 +90,8 @@ function findTextProblem(entry: string): InputProblem | undefined {
 }
 
 /**
- * Returns a caveat for a suggested entry that passes a placeholder's value to an unknown program or script. The shell
- * starts only that program, but the program itself could run the value.
+ * Returns a warning for a suggested shell command that passes a placeholder's value to an unknown program or script.
+ * The shell does not run the value, but that program might.
  */
 export function describeUnknownPrograms(entry: string): string | undefined {
   const review = reviewEntry(entry);
@@ -104,8 +108,8 @@ function findPlaces(entry: string): PlaceholderPositions {
 }
 
 /**
- * Converts an entry into the steps that entry-steps.ts matches, ending with {@link END_OF_TEXT}. An invalid entry
- * yields no steps, and so matches no command.
+ * Splits an item of `allowedShellCommands` into the fixed bytes and placeholders that are matched one after another.
+ * The last step is {@link END_OF_TEXT}. For an invalid item the result is empty, so that it matches no command.
  */
 export function toSteps(entry: string): EntryStep[] {
   const places = findTextProblem(entry) === undefined ? findPlaces(entry) : undefined;
@@ -119,12 +123,14 @@ export function toSteps(entry: string): EntryStep[] {
   return [...steps, ...toBytes(entry.slice(at)), END_OF_TEXT];
 }
 
-/** The entry that matches the longest beginning of a shell command, and the point at which the two differ. */
+/** Describes where a shell command stops matching `entry`, the most similar item of `allowedShellCommands`. */
 export interface Mismatch {
   readonly entry: string;
   /** The beginning of the command that matches the entry. */
   readonly fitting: string;
-  /** The rest of the command. It is empty if the command ends before the entry does. */
+  /**
+   * The part of the command that no longer matches. It is empty if the command is only a beginning of the allowed one.
+   */
   readonly rest: string;
 }
 
@@ -154,16 +160,17 @@ function follow(entry: string, text: string, passMark = advanceOverMark): { leng
 }
 
 /**
- * Whether it depends on the hidden values if a redacted shell command matches an entry of `allowedShellCommands`. That
- * is the case, for example, if the entry has fixed text where the command has a redacted value.
+ * Whether redaction makes it impossible to tell if the shell command `text` matches `entry`, an item of
+ * `allowedShellCommands`. That happens, for example, if `entry` has a fixed password where the command has a redacted
+ * one.
  */
 export function dependsOnRedacted(entry: string, text: string): boolean {
   if (!hasMark(text) || fitsShellEntry(entry, text)) return false;
-  // Each redacted value needs a search through the whole entry. If there are many, save that work, and check only
-  // whether the command matches up to the first redacted value.
+  // An exact answer takes one search through `entry` for each redacted value, which is too slow if there are many. In
+  // that case, answer true if the command matches up to its first redacted value.
   if (marksOf(text).length > MAX_SEARCHED_MARKS) return follow(entry, text).length >= text.indexOf('\0');
-  // Check whether the entry has a placeholder for every redacted value. If so, the result does not depend on the hidden
-  // values: their markers record which placeholders they match, and the match above has already failed.
+  // If `entry` has a placeholder at each redacted value, the mismatch above is certain, because redaction records which
+  // placeholders match a value. Otherwise the answer is true if some choice of hidden values would match.
   const isMisfit = follow(entry, text, advanceAsIfFitting).fits;
   return !isMisfit && follow(entry, text, advanceOverAny).fits;
 }
@@ -176,7 +183,8 @@ function advanceAsIfFitting(
   const fitting = { ...mark, fit: mark.fit === 'wide' ? 'wide' : 'plain', isSigned: false } as const;
   const reached = advanceOverMark(steps, positions, fitting);
   if (reached.length > 0 || (mark.isSigned && mark.fit !== 'unfit')) return reached;
-  // The entry may have a fixed sign before its placeholder, as in `PGPASSWORD=-{}{}?`, so try again after each sign.
+  // The allowed command may spell out the value's first character, as the `-` in `PGPASSWORD=-{}{}?` does. Skip such a
+  // character (`-`, `+`, `@` or `=`), and try the placeholder again.
   const afterSign = NOT_AT_WORD_START.flatMap((sign) => advance(steps, positions, sign));
   return advanceOverMark(steps, afterSign, fitting);
 }
@@ -190,16 +198,17 @@ export function fitsShellEntry(entry: string, text: string): boolean {
 }
 
 /**
- * Whether a shell command matches one of the entries, whatever its redacted values were. Redaction does not record with
- * which sign (`-`, `+`, `@`, `=`) a value began, so each sign may match a different entry. If values were redacted,
- * false does not prove that the kernel denies the command.
+ * Whether a shell command matches one of the allowed commands in `entries`, whatever its redacted values were. A hidden
+ * value may have begun with any of `-`, `+`, `@` and `=`, and each case may match a different allowed command. If the
+ * command has redacted values, the result false does not prove that the kernel denies it.
  */
 export function fitsShellEntries(entries: readonly string[], text: string): boolean {
   if (entries.some((entry) => fitsShellEntry(entry, text))) return true;
   const marks = findSignedMarks(text).slice(0, MAX_SIGNED_VALUES);
   if (marks.length === 0) return false;
-  // Try every combination of first characters (`-`, `+`, `@`, `=`). For each character, the hidden value can be that
-  // character alone or be longer, and one entry must match both cases.
+  // Each of these redacted values began with `-`, `+`, `@` or `=`, but it is unknown with which, so try all
+  // combinations. A value may be that character alone, or may continue after it. The same allowed command must match
+  // both cases.
   let choices = [[text]];
   for (const { start, end } of marks.toReversed()) {
     const withSign = (each: string, sign: string): string[] =>

@@ -5,17 +5,20 @@
  */
 import { END_OF_TEXT } from './symbols.ts';
 
-/** The kernel stores a table in blocks of this many transitions. No row crosses the end of a block. */
+/**
+ * The kernel stores the lookup table for shell commands in blocks of this many transitions. All transitions of one
+ * state must lie in the same block.
+ */
 export const TRANSITIONS_PER_BLOCK = 2016;
 /**
- * The most transitions in a table. A state is addressed by the index of its first transition, which must fit into 16
- * bits.
+ * The most transitions in the kernel's lookup table for shell commands. The kernel refers to a state by the index of
+ * its first transition, and that index must fit into 16 bits.
  */
 export const MAX_TRANSITIONS = 32 * TRANSITIONS_PER_BLOCK;
 
 export const REJECTED = 0;
 export const START_STATE = 1;
-/** The state that is reached at the end of a shell command that matches an entry. */
+/** The final state of the lookup table, which means that the shell command is allowed. */
 export const ACCEPTED = 0xffff;
 
 export const BYTE_VALUES = 256;
@@ -27,15 +30,21 @@ export interface Transition {
   readonly next: number;
 }
 
-/** The transitions of each state, where `next` is a state's number. A byte without a transition is rejected. */
+/**
+ * A lookup table for shell commands, with one row of transitions for each state. In a transition, `next` is the number
+ * of a row. If a row has no transition for the next byte, the command does not match.
+ */
 export type StateRows = readonly (readonly Transition[])[];
 
 export interface ShellTable {
-  /** Whole blocks of `struct transition` from bpf/abi.h. Here, `next` is the index at which the next row begins. */
+  /**
+   * The table as the kernel reads it: an array of `struct transition` (bpf/abi.h), padded to whole blocks. In these
+   * transitions, `next` is the array index of the next state's first transition.
+   */
   readonly transitions: Uint32Array;
 }
 
-/** The transition that ends each row. It rejects every byte that no earlier transition has matched. */
+/** The last transition of every state. If no earlier transition matched the byte, this one rejects the command. */
 const END_OF_ROW = pack({ first: 0, last: 0xff, next: REJECTED });
 /** The value that pads a block after its last row. */
 const UNUSED = 0;
@@ -49,7 +58,8 @@ function unpack(transition: number): Transition {
 }
 
 /**
- * Builds a state's row from the next state of each byte, merging neighbouring bytes with the same state into ranges.
+ * Builds the transitions of one state of the lookup table. `nextByByte` gives the next state for each byte.
+ * Neighbouring bytes that lead to the same state are merged into one transition.
  */
 export function toRow(nextByByte: Uint16Array): Transition[] {
   const row: Transition[] = [];
@@ -64,8 +74,9 @@ export function toRow(nextByByte: Uint16Array): Transition[] {
 }
 
 /**
- * Packs rows into the kernel's layout. The first row is that of {@link REJECTED}, and must be empty. Returns undefined
- * if the rows need more than {@link MAX_TRANSITIONS}.
+ * Packs a lookup table for shell commands into the kernel's layout. `rows` holds the transitions of each state. The
+ * first row belongs to {@link REJECTED}, and must be empty. Returns undefined if the table exceeds
+ * {@link MAX_TRANSITIONS}.
  */
 export function toShellTable(rows: StateRows): ShellTable | undefined {
   const starts: number[] = [];
@@ -92,7 +103,8 @@ export function toShellTable(rows: StateRows): ShellTable | undefined {
 }
 
 /**
- * Reverses {@link toShellTable}. It yields one row at a time, so a caller that stops early does not unpack the rest.
+ * Unpacks the kernel's lookup table for shell commands, and so reverses {@link toShellTable}. It yields the transitions
+ * of one state at a time, so a caller that stops early does not unpack the rest.
  */
 export function* toStateRows(table: ShellTable): Generator<Transition[]> {
   const statesByStart = numberStates(table);
@@ -108,7 +120,7 @@ export function* toStateRows(table: ShellTable): Generator<Transition[]> {
   }
 }
 
-/** Returns an array that maps the index at which each row begins to the number of its state. */
+/** Numbers the states of a packed table. The result maps the index of each state's first transition to that number. */
 function numberStates({ transitions }: ShellTable): Uint16Array {
   const statesByStart = new Uint16Array(transitions.length);
   let state = 0;

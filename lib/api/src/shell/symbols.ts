@@ -3,8 +3,8 @@
 /** Classifies bytes by the quoting that they need in a shell: none (`plain`), double quotes, or single quotes. */
 export const BYTE_CLASS = { control: 0, plain: 1, doubleQuoted: 2, singleQuoted: 3, nonAscii: 4 } as const;
 /**
- * The matcher reads symbols. A symbol below this number is a single byte. This number plus a `BYTE_CLASS` stands for
- * all bytes of that class, except those that have their own transition at the current position.
+ * Shell commands are matched symbol by symbol. A symbol below 256 is a single byte. The symbol 256 plus a `BYTE_CLASS`
+ * stands for any byte of that class, except for bytes that the lookup table lists individually at that point.
  */
 export const CLASS_SYMBOL_BASE = 256;
 /** The symbol that follows the last byte of a shell command. No placeholder matches it. */
@@ -26,8 +26,9 @@ export const NOT_AT_WORD_START = toBytes(SIGNS.join(''));
 export const DIGITS = toBytes('0123456789');
 
 /**
- * Returns the `BYTE_CLASS` of a byte. `'` is in the class `doubleQuoted`, which is otherwise also safe in single
- * quotes. So code that matches a value in single quotes must reject `'` separately.
+ * Returns the `BYTE_CLASS` of a byte, which says what quoting the byte needs in a shell. All bytes of the class
+ * `doubleQuoted` are safe in single quotes too, except for `'`. Code that matches a single-quoted value must reject `'`
+ * itself.
  */
 function classify(byte: number): number {
   if (byte > 0x7f) return BYTE_CLASS.nonAscii;

@@ -1,4 +1,5 @@
-// Compiles the entries of `allowedShellCommands` into one deterministic automaton, by subset construction.
+// Compiles a container's `allowedShellCommands` into one lookup table, which the kernel walks byte by byte. The table
+// is a deterministic automaton, built by subset construction.
 import { hash } from 'node:crypto';
 import { setNewest } from '../base/bounded-map.ts';
 import { finishSteps, type Steps } from '../base/steps.ts';
@@ -15,12 +16,15 @@ import {
 } from './shell-table.ts';
 import { BYTES_BY_CLASS, CLASS_SYMBOL_BASE, END_OF_TEXT } from './symbols.ts';
 
-/** The limit on the work of compiling one table, because overlapping entries can multiply the number of states. */
+/**
+ * The most work that may be spent on compiling one container's `allowedShellCommands`. A limit is needed because a few
+ * overlapping commands with placeholders can produce a huge lookup table.
+ */
 export const MAX_SHELL_TABLE_COST = 800_000;
 
 /**
- * The compile cost of computing one state's transition for one symbol. A state is a set of positions in the entries,
- * and each of those positions adds 1 to the cost.
+ * The fixed cost that counts towards `MAX_SHELL_TABLE_COST` for each transition that is computed. On top of that, the
+ * transition costs 1 for each partial match that its state keeps track of.
  */
 const SYMBOL_COST = 12;
 const CACHED_TABLES = 128;
@@ -28,7 +32,7 @@ const CACHED_TABLES = 128;
 const COST_PER_STEP = 5_000;
 
 export interface CompiledTable extends ShellTable {
-  /** The work that compiling the table took, in the unit of {@link MAX_SHELL_TABLE_COST}. */
+  /** How much work compiling the table took. This number is compared with {@link MAX_SHELL_TABLE_COST}. */
   readonly cost: number;
 }
 
@@ -43,8 +47,9 @@ export function compileShellCommands(entries: readonly string[]): CompiledTable 
 }
 
 /**
- * Does the same as {@link compileShellCommands}, but in steps. The result is cached, so calling that function directly
- * afterwards, without yielding in between, does not compile again.
+ * Compiles shell commands like {@link compileShellCommands}, but pauses regularly so that other work can run. The
+ * result is cached. A call of `compileShellCommands` directly afterwards, with no pause in between, finds it in the
+ * cache.
  */
 export function* compileInSteps(entries: readonly string[]): Steps<CompiledTable | undefined> {
   const sorted = [...new Set(entries)].sort();
@@ -80,7 +85,8 @@ function* compile(entries: readonly string[]): Steps<CompiledTable | undefined> 
   // The iterator also visits the states that the loop adds.
   for (const positions of states) {
     nextByByte.fill(REJECTED);
-    // `symbolsAt` returns the byte classes first, so that a single byte's transition overwrites that of its class.
+    // The transition for a single byte must overwrite the transition for its class of bytes. That works because
+    // `symbolsAt` returns the classes first.
     for (const symbol of symbolsAt(steps, positions)) {
       cost += SYMBOL_COST + positions.length;
       if (cost > MAX_SHELL_TABLE_COST) return undefined;

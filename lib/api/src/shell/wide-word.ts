@@ -31,13 +31,17 @@ type Quoting = (typeof QUOTING)[keyof typeof QUOTING];
 const QUOTINGS = 5;
 
 /**
- * How much of a word has been read so far. The last four phases are the parts of a negative number, such as `-33.8`.
+ * What kind of text a word has held so far while it is being matched: nothing, only quotes, or ordinary text. The last
+ * four phases are the parts of a negative number, such as `-33.8`.
  */
 const PHASE = { nothing: 0, onlyQuotes: 1, text: 2, sign: 3, integer: 4, point: 5, fraction: 6 } as const;
 type Phase = (typeof PHASE)[keyof typeof PHASE];
 const PHASES = 7;
 
-/** The progress of matching a word: the index of the next item to match, and what has been read so far. */
+/**
+ * How far a word with `{}{}` has been matched. `item` is the index of the next fixed byte or placeholder to match.
+ * `phase` says what kind of text has been read so far, such as only quotes, or the sign of a number.
+ */
 interface Progress {
   readonly item: number;
   readonly phase: Phase;
@@ -68,8 +72,9 @@ const QUOTING_BYTES: Readonly<Record<Quoting, readonly number[]>> = {
 const ALL_CLASSES = Object.values(BYTE_CLASS).map((byteClass) => CLASS_SYMBOL_BASE + byteClass);
 const UNQUOTED_CLASSES = [CLASS_SYMBOL_BASE + BYTE_CLASS.plain, CLASS_SYMBOL_BASE + BYTE_CLASS.nonAscii];
 /**
- * For each quoting state, the symbols that need a transition at a `{}{}`: the byte classes that it matches, and single
- * bytes that it treats differently from their class, such as `$` in double quotes.
+ * The input symbols that the lookup table must distinguish while it matches `{}{}`, for each kind of quoting. They are
+ * the byte classes that the placeholder matches, plus the single bytes that are exceptions, such as `$` in double
+ * quotes.
  */
 const SYMBOLS_OF_PLACEHOLDER: Readonly<Record<Quoting, readonly number[]>> = {
   [QUOTING.none]: UNQUOTED_CLASSES,
@@ -83,12 +88,16 @@ const SYMBOLS_OF_PLACEHOLDER: Readonly<Record<Quoting, readonly number[]>> = {
 interface Unquoted {
   readonly quoting: Quoting;
   /**
-   * The symbols that are appended to the unquoted value. There are none if a quote or an escaping backslash was read.
+   * What the symbol adds to the word that the program receives. It is empty for a quote or an escaping backslash,
+   * because the shell removes those.
    */
   readonly gained: readonly number[];
 }
 
-/** Reads one symbol as the shell does when it removes quotes. Returns undefined if the symbol would be shell syntax. */
+/**
+ * Reads one symbol (a byte or a class of bytes) of a word, and removes quotes and backslashes as a shell does. Returns
+ * undefined if the shell would treat the symbol as syntax, as it does an unquoted `;`.
+ */
 function unquote(quoting: Quoting, symbol: number): Unquoted | undefined {
   if (symbol === END_OF_TEXT) return undefined;
   if (quoting !== QUOTING.single && MARKS_OF_BASH.includes(symbol)) return undefined;
@@ -116,8 +125,8 @@ function unquote(quoting: Quoting, symbol: number): Unquoted | undefined {
 }
 
 /**
- * Parses one word of an entry that contains `{}{}`. If the word is not valid, it returns the reason as a clause
- * instead.
+ * Parses a word of an allowed shell command that contains `{}{}`, such as `--name={}{}`. If the word is invalid, the
+ * result is a string that says why, such as "has a backslash before a placeholder".
  */
 export function parseWideWord(written: string): WideWord | string {
   const items: (number | WidePlaceholder)[] = [];
@@ -160,7 +169,10 @@ export function startOf({ items }: WideWord): string {
   return new TextDecoder().decode(Uint8Array.from(start));
 }
 
-/** Packs the progress in a word and the quoting state into one number, called a place. Place 0 is the word's start. */
+/**
+ * Packs the state of matching a word into one number, which this file calls a "place". The state consists of how much
+ * of the word has matched, and which quotes are open. Place 0 is the start of the word.
+ */
 function toPlace({ item, phase }: Progress, quoting: Quoting): number {
   return (item * PHASES + phase) * QUOTINGS + quoting;
 }
@@ -174,7 +186,10 @@ function quotingAt(place: number): Quoting {
   return (place % QUOTINGS) as Quoting;
 }
 
-/** Returns the places within the word (see {@link toPlace}) that are reached by reading one more symbol. */
+/**
+ * Continues matching a word that contains `{}{}` by one input symbol. Returns all states that the match can then be in,
+ * each packed into a number by {@link toPlace}. An empty result means that the word does not match.
+ */
 export function advanceInWord(word: WideWord, place: number, symbol: number): number[] {
   const step = unquote(quotingAt(place), symbol);
   if (step === undefined) return [];
@@ -188,7 +203,10 @@ export function advanceInWord(word: WideWord, place: number, symbol: number): nu
   return reached.map((progress) => toPlace(progress, step.quoting));
 }
 
-/** Returns each way in which the match can continue when one symbol is appended to the unquoted value. */
+/**
+ * Continues matching a word by one symbol of its value, after quotes have been removed. There can be several results,
+ * because a symbol may either continue a placeholder's value or match the fixed text after the placeholder.
+ */
 function gain({ items }: WideWord, from: Progress, symbol: number): Progress[] {
   const { item, phase } = from;
   const first = items[0];
@@ -207,8 +225,8 @@ function gain({ items }: WideWord, from: Progress, symbol: number): Progress[] {
 }
 
 /**
- * Returns the indexes of the items that can match the next symbol, looking past placeholders that may be empty. The
- * index `items.length` stands for the end of the word.
+ * Returns the indexes of the fixed bytes and placeholders in `items` that could match next. There are several if a
+ * placeholder may be empty, because it can then be skipped. The index `items.length` means that the word may end.
  */
 function listNextItems(items: WideWord['items'], { item, phase }: Progress): number[] {
   if (phase === PHASE.sign || phase === PHASE.point) return [];
@@ -222,8 +240,9 @@ function mayBeEmpty(item: number | WidePlaceholder | undefined): boolean {
 }
 
 /**
- * Whether a word of the shell command may end after what has been read so far. An empty value must be written as `''`.
- * Without quotes it would be no argument at all, and the next word would take its position.
+ * Whether the part of a word that has been read so far is a complete match. An empty value matches only if it is
+ * written with quotes, as in `''`. Without quotes, the shell would drop the argument, and the next argument would take
+ * its position.
  */
 export function canEndWord({ items }: WideWord, place: number): boolean {
   if (place === 0 || quotingAt(place) !== QUOTING.none) return false;
@@ -231,8 +250,8 @@ export function canEndWord({ items }: WideWord, place: number): boolean {
 }
 
 /**
- * Returns the symbols for which a table needs transitions at this point in a word with `{}{}`: quotes, the next fixed
- * bytes, and whatever an adjacent placeholder matches.
+ * Returns the input symbols that the lookup table must distinguish at this point in a word with `{}{}`. They are the
+ * quote characters, the fixed bytes that may come next, and whatever an adjacent placeholder matches.
  */
 export function listSymbolsInWord(word: WideWord, place: number): number[] {
   const { items } = word;
@@ -242,8 +261,8 @@ export function listSymbolsInWord(word: WideWord, place: number): number[] {
   const symbols = [...QUOTING_BYTES[quoting]];
   const near = listNextItems(items, progress);
   if (phase === PHASE.text && typeof items[item - 1] === 'object') near.push(item - 1);
-  // In double quotes, a backslash before an ordinary character stays in the value. One symbol then adds two bytes, so
-  // the item after the backslash must be considered too.
+  // In double quotes, the shell keeps a backslash before an ordinary character, so `"\a"` yields both `\` and `a`. The
+  // next symbol may therefore have to match the item that follows a backslash, so include that item too.
   if (quoting === QUOTING.doubleEscaped) {
     for (const after of gain(word, progress, BACKSLASH)) near.push(...listNextItems(items, after));
   }

@@ -32,8 +32,8 @@ type ExceptedSpec = Pick<
 >;
 
 /**
- * Returns the exceptions that apply to a container, in order. None applies if the policy does not restrict the
- * container.
+ * Returns the exceptions that apply to a container, in order. The result is empty if the policy has no rules for the
+ * container and lets it run anything.
  */
 export function exceptionsFor(spec: ExceptedSpec, subject: ExceptionSubject): readonly PolicyException[] {
   if (spec.exceptions === undefined || !isRestricted(spec, subject.container)) return [];
@@ -49,8 +49,8 @@ export function exceptionsFor(spec: ExceptedSpec, subject: ExceptionSubject): re
 }
 
 /**
- * Applies exceptions to a container's rules in order. Lists are joined. For the mode and on/off settings, the last
- * wins.
+ * Returns a container's rules with the exceptions applied. The exceptions' lists, such as `allowed`, are added to those
+ * of the container. If several exceptions set the mode or a field such as `drift`, the last exception wins.
  */
 export function* applyExceptions(
   base: ContainerRules | undefined,
@@ -110,7 +110,10 @@ export function exceptionKey(exception: PolicyException): string {
   return key;
 }
 
-/** Computes the {@link exceptionKey} of each exception in steps. The keys are cached, so later calls do not block. */
+/**
+ * Computes the {@link exceptionKey} of each exception, and pauses regularly so that other work can run. The keys are
+ * cached, so later calls of `exceptionKey` return at once.
+ */
 export function* listExceptionKeys(exceptions: readonly PolicyException[]): Steps<string[]> {
   const listed: string[] = [];
   for (const exception of exceptions) {

@@ -15,7 +15,10 @@ import { rulesOf } from '../binding.ts';
 export type NarrowScope = Pick<PolicyException, 'workload' | 'image'>;
 
 export type WorkloadContainer = Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'image'> & {
-  /** The result of {@link findImageReason}. If it is absent, the workload's kind decides whether the image is named. */
+  /**
+   * Why an exception for this container should name the image instead of the workload, or `none` if it can name the
+   * workload. If this field is absent, the workload's kind decides. For example, a Job is named by its image.
+   */
   readonly imageReason?: ImageReason | 'none' | undefined;
 };
 
@@ -26,8 +29,10 @@ export type WorkloadContainer = Pick<ViolationRecord, 'workloadKind' | 'workload
 export type Naming = 'lasting' | 'run' | 'revision';
 
 /**
- * The reason why an exception should name the image instead of the workload. `injected` means that the container is not
- * in the workload's pod template, as with a sidecar that a webhook adds.
+ * The reason why an exception should name a container's image instead of its workload:
+ * - `run`: the workload is one-off, like a Job, so the next one has another name.
+ * - `revision`: an operator generates a Deployment with a new name for each version.
+ * - `injected`: the container is not in the workload's pod template, as with a sidecar that a webhook adds.
  */
 export type ImageReason = Exclude<Naming, 'lasting'> | 'injected';
 
@@ -38,7 +43,10 @@ export interface WorkloadOrigin {
   readonly isControlled?: boolean;
   /** The names of the containers in the workload's pod template. */
   readonly containers?: readonly string[];
-  /** For a custom kind, whether each of its pods belongs to a Job or has a `restartPolicy` that lets it finish. */
+  /**
+   * True if the workload is a custom resource whose pods all run only once. A pod runs only once if it belongs to a
+   * Job, or if its `restartPolicy` lets it finish.
+   */
   readonly runsOnce?: boolean | undefined;
 }
 
@@ -54,7 +62,8 @@ export function namingOf({ kind, isControlled = false, runsOnce }: WorkloadOrigi
 
 /**
  * Returns the reason why an exception for a container should name its image, or `none` if it can name the workload.
- * Returns undefined for a Job or a bare pod, for which `narrowestScope` chooses the image from the kind alone.
+ * Returns undefined for a built-in one-off kind, such as a Job or a bare pod. Those need no reason, because
+ * `narrowestScope` always prefers the image for them.
  */
 export function findImageReason(origin: WorkloadOrigin, container: string): WorkloadContainer['imageReason'] {
   const naming = namingOf(origin);
@@ -65,8 +74,9 @@ export function findImageReason(origin: WorkloadOrigin, container: string): Work
 }
 
 /**
- * Returns the narrowest scope for an exception that still covers the container's next pod: the workload, or else the
- * image. Returns undefined if no suitable workload or image is known.
+ * Chooses the workload or the image that an exception for this container should name. The workload is preferred,
+ * because an image may also run in other workloads. The image is chosen if, for example, the next pod will belong to a
+ * Job with another name. Returns undefined if no suitable workload or image is known.
  */
 export function narrowestScope(container: WorkloadContainer): NarrowScope | undefined {
   const { workloadKind = '', imageReason } = container;
@@ -85,9 +95,10 @@ function toWorkloadScope({
 }
 
 /**
- * Returns the workload or image to which a suggested change must be limited, so that it does not affect containers of
- * the same name in other workloads. This is needed for a cluster policy, and for a namespace-wide policy that denies
- * shells. Returns undefined for other policies, and if neither the workload nor the image is known.
+ * Returns the workload or image for which a violation should be allowed through an exception. Editing the policy's
+ * rules instead would also loosen them for other workloads. An exception is needed for a cluster policy, and for a
+ * namespace-wide policy that denies shells. Returns undefined for other policies, or if neither workload nor image is
+ * known.
  */
 export function scopeFor(
   policy: WorkloadPolicy,

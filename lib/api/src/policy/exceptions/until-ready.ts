@@ -23,18 +23,23 @@ interface WaitingWorkload {
   readonly namespace: string;
   readonly workload: WorkloadReference;
   readonly naming: Naming;
-  /** The containers that would switch to protect mode, each with the repository of its image. */
+  /**
+   * The workload's containers that would switch to protect mode if no exception kept them in monitor mode. Each is a
+   * pair of the container's name and its image, without tag or digest.
+   */
   readonly containers: readonly (readonly [container: string, image: string])[];
   /**
-   * Whether the exception may cover the whole workload. False if another container is in protect mode and must stay so.
+   * Whether one exception may put all of the workload's containers into monitor mode. It is false if one of the
+   * containers is already in protect mode, because that container would lose its protection.
    */
   readonly isWhole: boolean;
 }
 
 /**
- * Returns the scopes of the exceptions that keep a workload in monitor mode until it is ready. A workload whose name
- * changes, such as a Job, is selected by image and container. Any other workload is selected by name, including its
- * injected sidecars, because a sidecar's image would also select the sidecars of other workloads.
+ * Returns what the exceptions must select (namespace, workload, image, container) to keep a workload in monitor mode
+ * until it is ready. A workload whose name changes, such as a Job, is selected by image and container. Any other
+ * workload is selected by name. That also holds for its injected sidecars, because other workloads run the same sidecar
+ * image.
  */
 export function toUntilReadyScopes({
   namespace,
@@ -52,8 +57,9 @@ export function toUntilReadyScopes({
 }
 
 /**
- * Adds an exception that keeps each scope in monitor mode until it is ready, unless there is one already. The new
- * exceptions go first in the list, so that an exception with `mode: protect` still overrides them.
+ * Adds exceptions that keep workloads in monitor mode until they are ready for protect mode. Each item of `scopes`
+ * selects the containers of one new exception, and is skipped if that exception already exists. The new exceptions go
+ * first, because later exceptions win, and an existing one with `mode: protect` must keep its effect.
  */
 export function addUntilReady(
   exceptions: readonly PolicyException[],
@@ -69,8 +75,8 @@ export function addUntilReady(
 }
 
 /**
- * Removes the selected exceptions that keep a workload in monitor mode until it is ready. If such an exception also has
- * settings, it loses only its mode and reason.
+ * Removes the exceptions that keep a workload in monitor mode until it is ready, if `isSelected` accepts them. An
+ * exception that also has rules under `executables` stays in the list, and loses only its `mode` and `reason`.
  */
 export function endUntilReady(
   exceptions: readonly PolicyException[],
@@ -83,14 +89,17 @@ export function endUntilReady(
   });
 }
 
-/** The fields of a policy or a cluster policy that {@link isRunOfSwitch} reads. Any other field must be unchanged. */
+/**
+ * The fields of a policy's or cluster policy's spec that {@link isRunOfSwitch} reads by name. It returns false if any
+ * further field differs between the old and the new spec.
+ */
 type SwitchedSpec = Pick<WrittenRules, 'mode'> &
   Partial<Pick<WrittenRules, 'exceptions' | 'defaultRules' | 'rulesByContainer'>>;
 
 /**
- * Whether a change is only a step of gradual protection: it moves ready workloads to protect mode, or it switches a
- * policy that denied nothing to protect mode, with exceptions for the workloads that are not ready. Such a change
- * lowers no protection, however many exceptions it touches.
+ * Whether an edit of a policy's spec does only what `protect --ready-after` does. That command either removes the
+ * monitor-mode exceptions of ready workloads, or switches a policy that denied nothing to protect mode and adds such
+ * exceptions for the other workloads. Neither edit lowers any protection, however many exceptions it touches.
  */
 export function* isRunOfSwitch(before: SwitchedSpec, after: SwitchedSpec): Steps<boolean> {
   const { mode: _before, exceptions: earlier = [], ...earlierRules } = before;
@@ -101,13 +110,14 @@ export function* isRunOfSwitch(before: SwitchedSpec, after: SwitchedSpec): Steps
   const hasDenied = parts.some((each) => each?.mode === 'protect');
   const laterKeys = yield* listExceptionKeys(hasDenied ? later : endUntilReady(later));
   const kept = new Set(laterKeys);
-  // Computing `exceptionKey` for many exceptions at once would block the event loop. So fill its cache here, in steps.
+  // The code below needs the `exceptionKey` of every exception, and computing them all at once would block the event
+  // loop. This call fills the cache of those keys, and pauses regularly while it does so.
   yield* listExceptionKeys(earlier);
   const expected = endUntilReady(earlier, (each) => !kept.has(exceptionKey(each)));
   return isDeepStrictEqual(yield* listExceptionKeys(expected), laterKeys);
 }
 
-/** Returns a map key for the scope of an exception. Two scopes get the same key if their fields are identical. */
+/** Returns a map key that is equal for exceptions which select the same namespace, workload, image and container. */
 export function scopeKey({ namespace, workload, image, container }: ExceptionScope): string {
   return JSON.stringify([namespace, workload?.kind, workload?.name, image, container]);
 }

@@ -1,12 +1,13 @@
-// Chooses which shell commands of one caller are kept, so that a rule can later be suggested from them. Both the list
-// of violations and learning use this sample. A command's "shape" is what remains of it without its values.
+// Keeps a small sample of the shell commands that one caller ran, from which a rule can later be suggested. Both
+// violations and learning use such a sample. Two commands have the same "shape" if they differ only in their values, as
+// `gzip a.log` and `gzip b.log` do.
 import { isDeepStrictEqual } from 'node:util';
 import { type CommandStructure, findAddedPart, type ShellCommand, structureOf } from './command-structure.ts';
 import { findPatterns } from './value-patterns.ts';
 
 /**
- * Once a sample has this many commands that differ only in their values, it keeps a further such command only if that
- * would change the suggested rule.
+ * How many commands that differ only in their values, such as `gzip a` and `gzip b`, are enough to suggest a rule. A
+ * further such command is kept only if it would change the suggested rule.
  */
 export const SAMPLE_OF_SHAPE = 6;
 
@@ -19,9 +20,9 @@ export interface SampleLimits {
    */
   readonly additions: number;
   /**
-   * The most commands to keep in total. If injections such as `ping a; id` have filled the sample, the original
-   * `ping a` must still fit, or they would not be recognized. The room beyond `regular` plus `additions` is reserved
-   * for that.
+   * The most commands to keep in total. It is higher than `regular` plus `additions`, to leave room for an original
+   * command that arrives after its injections. Without `ping a`, for example, `ping a; id` would not be recognized as
+   * an injection.
    */
   readonly all: number;
 }
@@ -35,8 +36,8 @@ export class CommandSample {
   readonly #kept: Kept[] = [];
 
   /**
-   * Adds a command to the sample. It is not added if it would not change the suggested rule (`covered`), or if there is
-   * no room (`full`).
+   * Tries to add a command to the sample. Returns `kept` if it was added, `covered` if the sample already has enough
+   * similar commands to suggest a rule for it, and `full` if there is no room.
    */
   admit(command: ShellCommand, limits: SampleLimits): 'kept' | 'covered' | 'full' {
     const structure = structureOf(command);

@@ -25,7 +25,10 @@ export interface Piece {
     | 'operand';
   /** The token as it is written, including quotes. */
   readonly raw: string;
-  /** The part of the token that never varies: all of an operator or program, an option's name, or '' for an operand. */
+  /**
+   * The fixed part of the token, such as `--level=` in `--level=5`. For an operator or a program, it is the whole
+   * token. For a plain argument such as a file name, it is empty.
+   */
   readonly name: string;
   /** The part of the token that may vary, without quotes, such as `5` in `--level=5`. Undefined if nothing may vary. */
   readonly value: string | undefined;
@@ -44,11 +47,14 @@ export interface ShellCommand {
 export interface CommandStructure {
   /** The tokens of the string after `-c` and of any later arguments. Without `-c`, the tokens of all arguments. */
   readonly pieces: readonly Piece[];
-  /** The tokens of `pieces` without whitespace and operands. What remains are programs, options and operators. */
+  /** The programs, options and operators among `pieces`. For `ls -l a; id`, they are `ls`, `-l`, `;` and `id`. */
   readonly named: readonly Piece[];
   /** The index of the argument that holds the shell command, such as 2 in `sh -c ls`. Undefined if there is none. */
   readonly textIndex: number | undefined;
-  /** The command of a nested shell, as in `bash -l -c 'rake mail:send'`. Its subcommands are part of `shape`. */
+  /**
+   * The command that a nested shell runs, such as `rake mail:send` in `bash -l -c 'rake mail:send'`. Commands with
+   * different nested subcommands, such as `mail:send` and `db:drop`, get a different `shape`.
+   */
   readonly inner: CommandStructure | undefined;
   /** A key that is equal for commands which differ only in their values, such as `gzip a.log` and `gzip b.log`. */
   readonly shape: string;
@@ -110,7 +116,7 @@ function readCommand(path: string, command: readonly string[], isCut: boolean): 
   const textIndex = findTextIndex(path, command);
   const words = command.map((argument, index) => (index === textIndex ? argument : quoteWord(argument)));
   const pieces = readText(words.slice(textIndex).join(' '));
-  // Ignore `argv[0]` and `--`, because C libraries differ in both when they start a shell.
+  // Ignore `argv[0]` and `--`. Depending on the C library, `system()` passes a different `argv[0]`, and may add `--`.
   const options = command.slice(1, textIndex ?? 0).filter((argument) => argument !== '--');
   const layout = pieces.map(({ name, value }) => (value === undefined ? name : [name]));
   const further = command.length - (textIndex ?? 0);
@@ -193,8 +199,8 @@ function readWord(raw: string): Piece {
 }
 
 /**
- * Builds the token for a program's name. A generated name, such as that of a temporary script, counts as a varying
- * value, although no placeholder may replace it.
+ * Builds the token for a program's name. If the name is generated, as that of a temporary script is, it is stored as a
+ * value that varies. Even so, a suggested rule never has a placeholder for a program.
  */
 function toProgram(raw: string): Piece {
   const word = removeQuotes(raw);
@@ -245,9 +251,9 @@ export function programsOf({ pieces }: CommandStructure): string[] {
 }
 
 /**
- * Describes what a command adds to `base`, such as "a command" for `ping a; id` compared with `ping b`. An injection
- * has this form. Returns undefined unless the command contains all programs, options and operators of `base`, or adds a
- * comment, which can hide the rest of them.
+ * Checks whether a command looks like `base` with something injected, and describes what was added. For `ping a; id`
+ * and the base `ping b`, the result is "a command". The command must keep all programs, options and operators of
+ * `base`, unless it adds a comment, which can hide them. Returns undefined if it does not look like an injection.
  */
 export function findAddedPart(structure: CommandStructure, base: CommandStructure): string | undefined {
   if (base.isCut || !beginsAlike(structure, base) || structure.shape === base.shape) return undefined;
@@ -265,8 +271,9 @@ export function findAddedPart(structure: CommandStructure, base: CommandStructur
   }
   if (found < wanted.length && !added.some(({ kind }) => kind === 'comment')) return undefined;
   if (added.length === 0) return structure.inner && base.inner && findAddedPart(structure.inner, base.inner);
-  // An injected quote can turn the rest of a command into one value, so the attacked command can have fewer tokens than
-  // the original. If every added word appears inside a value of `base`, then `base` is the attacked command.
+  // `base` may be the attacked command, and `structure` the original. An injected quote turns the rest of a command
+  // into one value, so the original then seems to have extra words. Report nothing if all those words are in values of
+  // `base`.
   const swallowed = base.pieces.flatMap(wordsIn);
   if (added.every(({ raw }) => swallowed.includes(raw))) return undefined;
   return describeAddition(added);
@@ -283,7 +290,9 @@ function beginsAlike({ pieces: [first] }: CommandStructure, { pieces: [ofBase] }
   );
 }
 
-/** Splits a value at its spaces. An injected quote can turn the rest of a command into part of one value. */
+/**
+ * Splits an argument's value into words. This finds parts of a command that an injected quote has turned into a value.
+ */
 function wordsIn({ value = '' }: Piece): string[] {
   return value.includes(' ') ? value.split(' ') : [];
 }

@@ -45,9 +45,14 @@ export interface WiderEntry {
   readonly costs: readonly string[];
 }
 
-/** The suggestion for a group of shell commands. `why` and each caveat are clauses that are inserted into messages. */
+/**
+ * The result of suggesting a rule for a group of shell commands: either the rule, or the reason why there is none.
+ * `why` and the items of `caveats` are parts of sentences, which are inserted into messages.
+ */
 export type Answer =
-  /** `settings` allows these commands and later ones like them. `text` is the suggested rule as it is shown. */
+  /**
+   * A rule was found. `settings` is what to add to `executables`, and `text` is the rule as it is shown to the user.
+   */
   | {
       readonly kind: 'listed';
       readonly settings: Settings;
@@ -99,7 +104,7 @@ interface KnownCommand {
 }
 
 interface Evidence {
-  /** One example command for each shell command that the rules already allow. */
+  /** An example for each shell command that the policy already allows, such as `gzip x` for `gzip {}`. */
   readonly listed: readonly KnownCommand[];
   /** The commands of `listed`, followed by the commands that were seen. */
   readonly all: readonly KnownCommand[];
@@ -125,9 +130,8 @@ export function suggestCommands<Seen extends SeenCommand>(
 }
 
 /**
- * Returns the suggestion that {@link suggestCommands} makes for one command. That function suggests nothing for a
- * command that looks like an injection into another one. In that case, this function ignores the other commands and
- * suggests a rule anyway.
+ * Suggests a rule for one command, and uses similar commands in `others` to see which of its values vary. Unlike
+ * {@link suggestCommands}, it does not skip a command that looks like an injection into another command.
  */
 export function answerFor(command: SeenCommand, others: readonly SeenCommand[], rules?: Settings): Answer {
   const { shape } = structureOf(command);
@@ -160,7 +164,7 @@ export function shellCommandOf(exec: RecordedExec): string | undefined {
   return command && showCommand(command);
 }
 
-/** Returns an example for each shell command that the rules allow, with `x` in place of each placeholder. */
+/** Returns an example for each shell command that the policy allows. For `gzip {}`, the example is `gzip x`. */
 export function listEntryExamples(rules: Settings | undefined): Evidence['listed'] {
   return listedCommands(rules)
     .map(redactShellEntry)
@@ -197,8 +201,9 @@ function suggestForShape<Seen extends SeenCommand>(
   const base = bases.find(({ shown }) => showCommand(first).startsWith(shown)) ?? bases[0];
   if (base !== undefined) {
     const addition = `${findAddedPart(structure, base.structure)} to \`${base.shown}\``;
-    // A command that was truncated inside quotes can look like an injection although it is harmless. Suggest no rule
-    // for it anyway, because an attacker could otherwise pad an injection until it is truncated.
+    // The command looks like an injection into `base`, so suggest no rule. That also holds if the command was
+    // truncated, although truncation can make a harmless command look injected. An attacker could otherwise pad an
+    // injection until it is truncated, and so avoid this check.
     const why = first.isCut
       ? `it is too long for a policy to allow (the limit is about ${MAX_SHELL_ENTRY_BYTES} bytes) or is not text, and its recorded part may add ${addition}`
       : `it adds ${addition}`;
@@ -224,8 +229,9 @@ function suggestForShape<Seen extends SeenCommand>(
 }
 
 /**
- * Adds the risks to each suggested rule, and withdraws a suggestion that would let the application run anything. The
- * other suggestions and the existing rules count too, because one command may write a script that another runs.
+ * Adds warnings to each suggested rule, and withdraws a rule that would let the application run anything. Each rule is
+ * checked together with the other suggestions and the policy's present rules, because one allowed command may write a
+ * script that another one runs.
  */
 function withCosts<Seen extends SeenCommand>(
   offers: readonly CommandSuggestion<Seen>[],
@@ -252,9 +258,9 @@ function withCosts<Seen extends SeenCommand>(
 }
 
 /**
- * A placeholder does not match a credential that begins with `-`, `+`, `@` or `=`, so suggestions include extra rules
- * for those cases. This function drops the extra rules if the policy is nearly full, unless a recorded command needs
- * them.
+ * Removes the optional extra rules from suggestions if the policy is close to its size limit. The extra rules cover
+ * credentials that begin with `-`, `+`, `@` or `=`, which a placeholder does not match. They are kept if a recorded
+ * command really has such a credential.
  */
 function withinRoom<Seen extends SeenCommand>(
   offers: readonly CommandSuggestion<Seen>[],
@@ -286,8 +292,9 @@ function withinRoom<Seen extends SeenCommand>(
 }
 
 /**
- * Adds the risks of a placeholder that replaces a redacted value. The user cannot see that value, so the rule needs
- * explicit approval unless the value's position in the command shows that it is only data.
+ * Adds warnings to a suggested rule in which a placeholder replaces a redacted value. The user cannot see that value,
+ * and it might be a whole command. So the user must approve the rule explicitly, unless the value is clearly only data,
+ * as in `PGPASSWORD=VALUE`.
  */
 function withCostOfRedaction<Seen extends SeenCommand>(
   offer: CommandSuggestion<Seen>,
@@ -349,9 +356,9 @@ function toSignedArgument(entry: string, signed: readonly string[]): Answer {
 }
 
 /**
- * Builds the result for commands that no safe rule matches. If the riskier rule `wide` matches them, the result offers
- * it as an alternative that the user must accept explicitly.
- * @param wide a rule that uses `{}{}` even where the program may run the value as a command
+ * Builds the suggestion for shell commands that no safe rule matches. If the risky rule `wide` matches them, it is
+ * included as an alternative, which the user must accept explicitly.
+ * @param wide a rule with the placeholder `{}{}` in a position where the program may run the value as a command
  */
 function suggestWider<Seen extends SeenCommand>(
   seen: readonly Seen[],
@@ -399,7 +406,8 @@ function suggestPrefix<Seen extends SeenCommand>(
 }
 
 /**
- * Suggests a rule without placeholders. All items of `equal` must have the same shell command or the same arguments.
+ * Suggests a rule that allows exactly one command, without placeholders.
+ * @param equal the recorded occurrences of that command
  */
 export function toConstant(equal: readonly SeenCommand[]): Answer {
   const [first] = equal;
@@ -426,8 +434,9 @@ export function toConstant(equal: readonly SeenCommand[]): Answer {
 }
 
 /**
- * Returns the settings that allow exactly this command. They must match both `sh -c COMMAND` and `sh -c -- COMMAND`,
- * which `system()` uses since glibc 2.38. An entry of `allowedShellCommands` matches both, so it is preferred.
+ * Returns the fields of `executables` that allow exactly this command. They must match both `sh -c COMMAND` and
+ * `sh -c -- COMMAND`, because `system()` adds the `--` since glibc 2.38. `allowedShellCommands` is preferred, because
+ * one item there matches both forms.
  */
 function toConstantSettings(equal: readonly SeenCommand[]): Settings {
   const commands: AllowedCommand[] = [];
@@ -451,8 +460,9 @@ function toConstantSettings(equal: readonly SeenCommand[]): Settings {
 }
 
 /**
- * Whether a command gets a varying number of arguments, as in `rm a` and `rm a b c`, and is the longest known variant.
- * Each number of arguments needs its own rule. The caller reports for the longest variant that no rule covers them all.
+ * Whether a command was seen with many different numbers of arguments, as in `rm a`, `rm a b` and `rm a b c`, and
+ * `structure` is the variant with the most. No single rule can cover all such variants. Picking the longest lets the
+ * user be told so only once.
  */
 function isLongestList(structure: CommandStructure, all: readonly KnownCommand[]): boolean {
   const namesOf = (each: CommandStructure) => each.named.map(({ name }) => name).join(' ');

@@ -12,7 +12,9 @@ const MAY_BE_RUN =
 const UNQUOTED =
   'the credential is not in quotes, so a new credential that contains a space or one of !"#$&\'()*;<>?[\\]^`{|}~ will be denied';
 
-/** Matches a credential before the host of a URL. In the patterns here, NUL is where a redacted value begins. */
+/**
+ * Matches a URL that has a redacted credential before its host. A NUL character marks where a redacted value begins.
+ */
 const BEFORE_HOST = /:\/\/[^/?]*\0/;
 const AFTER_HOST = /^[^\0]*:\/\/[^/?\0 ]+[/?][^ ]*$/;
 const ASSIGNED = /^[\w.-]+=\0/;
@@ -22,15 +24,18 @@ const COMMAND_LINE = /^(?:[\w./][\w./-]*|\w+=\S*) (?:.* )?(?:[A-Z][A-Z\d_]*=|-[\
 const CONSTANT_HOST = /:\/\/[^/?{]+[/?]/;
 const DECLARING_BUILTIN = /^(?:declare|export|readonly|typeset)$/;
 
-/** Why a suggested rule needs the user's explicit approval, and what the rule would permit. */
+/**
+ * The risk of a suggested rule in which a placeholder replaces a redacted value. `why` says why the user must approve
+ * the rule explicitly, and `cost` says what an attacker could do with the rule.
+ */
 interface HiddenCost {
   readonly why: string;
   readonly cost: string;
 }
 
 /**
- * Yields the caveats of replacing the credentials in one word of a shell command with placeholders.
- * @param word the same word as the suggested rule has it
+ * Yields the warnings for a word of a shell command whose credentials a suggested rule replaces with placeholders.
+ * @param word that word with its placeholders, as it appears in the suggested rule
  */
 export function* describeCredential({ raw, value = '' }: Piece, word: string): Generator<string> {
   if (!hasMark(raw)) return;
@@ -44,15 +49,16 @@ export function* describeCredential({ raw, value = '' }: Piece, word: string): G
 }
 
 /**
- * Returns the risk of replacing a command's redacted values with placeholders, or undefined if the position of each
- * value shows that it is only data. Redaction records that a value contained a special character, but not which one, so
- * assume a space. A value with a space could be a whole command.
+ * Returns the risk of replacing a command's redacted values with placeholders, or undefined if each value is clearly
+ * only data. A value that contains a space could be a whole command. Redaction does not record which special characters
+ * a value had, so any special character is assumed to be a space.
  */
 export function findHiddenCost(structure: CommandStructure): HiddenCost | undefined {
   for (const { piece, program } of listRedacted(structure)) {
     const { raw, value = raw, setBy } = piece;
     const marks = marksOf(raw);
-    // An argument `NAME=VALUE` could be a command line, unless it sets a variable or is a form field for curl.
+    // A program might run an argument such as `A=1 sync` as a command. That is ruled out if the word only sets an
+    // environment variable, or if the program is curl, for which `NAME=VALUE` is a form field.
     const mayBeRun = setBy === undefined && program !== 'curl';
     if (mayBeRun && COMMAND_LINE.test(value))
       return {

@@ -23,9 +23,10 @@ export const SIGN_FITS =
 export const ONE_SIGN_FITS = `${SIGN_FITS}, but only one of the credentials may do so at a time`;
 
 /**
- * Returns the variants of `entry` that let its credentials begin with `-`, `+`, `@` or `=`, which a placeholder alone
- * does not match. Returns none if a variant would be invalid. With more than {@link MAX_SIGNED_VALUES} credentials,
- * each variant covers only one credential.
+ * Returns variants of an allowed shell command for credentials that begin with `-`, `+`, `@` or `=`, which a
+ * placeholder does not match. For example, `PGPASSWORD={}{} psql` yields `PGPASSWORD=-{}{}? psql` and three more. The
+ * result is empty if any variant is invalid. If there are more than {@link MAX_SIGNED_VALUES} credentials, each variant
+ * changes only one.
  * @param offsets the position in `entry` of each credential's `{}{}`
  */
 export function listSignedEntries(entry: string, offsets: readonly number[]): string[] {
@@ -48,7 +49,8 @@ export function leavesRoom(entries: ReadonlySet<string>): boolean {
 }
 
 /**
- * Whether a policy still has room for further shell commands. For a cluster policy, pass its trial as a second part.
+ * Whether a policy is far enough below its size limits to take optional extra shell commands, namely the variants for
+ * credentials that begin with `-`, `+`, `@` or `=`. For a cluster policy, pass both its spec and its trial.
  */
 export function hasRoomForSignedEntries(...parts: readonly Partial<LimitedSpec>[]): boolean {
   const entries = parts

@@ -6,9 +6,15 @@ import { operandUseOf, toSet } from '../../shell/operand-use.ts';
 const LAUNCHERS = toSet(
   'ace artisan cake craft django django-admin drush flask magento manage.py mix occ rails rake spark wp yarn yii',
 );
-/** Names that count as a launcher only when an interpreter runs them, as in `php console`. */
+/**
+ * Scripts that run a framework's tasks, as in `php console cache:clear`. These names are so common that they count only
+ * when an interpreter runs them.
+ */
 const LAUNCHER_SCRIPTS = toSet('console manage');
-/** Matches launcher paths that no ordinary argument resembles, so they are recognised after an unknown wrapper too. */
+/**
+ * Matches the paths of well-known task runners, such as `bin/rails` and `./manage.py`. No ordinary argument looks like
+ * these paths, so they are recognised anywhere in a command, even after an unknown wrapper.
+ */
 const LAUNCHER_PATH = /(?:^|\/)bin\/(?:console|rails|rake)$|\/(?:artisan|manage\.py)$/;
 /** Tools whose subcommand `run` or `exec` is followed by a program or a task, as in `npm run build`. */
 const PROJECT_TOOLS = toSet('bundle composer npm pdm pipenv pnpm poetry uv yarn');
@@ -18,8 +24,8 @@ const VALUED_OPTIONS = toSet(
   '-A -c -C -d -e -W -X --app --cwd --directory --env --prefix --project --pythonpath --root --settings',
 );
 /**
- * The number of words that name the task, for launchers where it is not one. `rake` and `rails` run every operand as a
- * task, and others group their tasks, as in `wp db export`.
+ * How many words name the task, for the task runners that use more than one word. `rake` and `rails` run every argument
+ * as a task. Other runners group their tasks, as in `wp db export`.
  */
 const TASK_WORDS: readonly (readonly [start: RegExp, count: number])[] = [
   [/^(?:rake |rails (?!runner$))/, Infinity],
@@ -27,8 +33,8 @@ const TASK_WORDS: readonly (readonly [start: RegExp, count: number])[] = [
   [/^(?:wp |flask db$|rails runner$)/, 2],
 ];
 /**
- * Matches the name of a task, such as `db:migrate`. It needs two characters, because existing rules are analysed with
- * `x` in place of each placeholder, and that `x` must not count as a task.
+ * Matches the name of a framework's task, such as `db:migrate`. The name must have at least two characters. A policy's
+ * shell commands are analysed with `x` in place of each placeholder, and that `x` must not count as a task.
  */
 const TASK_NAME = /^[a-zA-Z][\w:./!-]+$/;
 
@@ -56,9 +62,9 @@ export function findTaskWords(words: readonly string[]): number[] {
 }
 
 /**
- * Returns the index at which a launcher's command begins, skipping unknown wrappers as in
- * `ddtrace-run python manage.py`. Bare names such as `rails` or `yarn` do not count, because they can also be ordinary
- * arguments.
+ * Returns the index of the word at which the call of a task runner begins, or 0 if none is found. This skips unknown
+ * wrappers, so the result for `ddtrace-run python manage.py` is 1. Bare names such as `rails` or `yarn` are not
+ * searched for, because they can also be ordinary arguments.
  */
 function findStart(words: readonly string[]): number {
   const start = words.findIndex((word, index) => {

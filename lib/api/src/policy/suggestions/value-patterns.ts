@@ -1,6 +1,6 @@
-// Decides which words of similar shell commands get a placeholder, and which part of each word stays fixed. A word gets
-// one if it varies, or if it holds a date, a process ID or a generated name, because a limited time of monitoring
-// cannot show that such a value will stay the same.
+// Decides which words of similar shell commands get a placeholder in a suggested rule, and which part of each word
+// stays fixed. A word gets a placeholder if it differs between the commands. A word with a date, a process ID or a
+// generated name gets one too, because it will probably differ later.
 import { withoutGeneratedNames } from '../../paths/generated-name.ts';
 import { toSet, toUsualName } from '../../shell/operand-use.ts';
 import { hasMark, marksOf, mayStandFor, replaceMarks } from '../../shell/redaction-mark.ts';
@@ -9,19 +9,21 @@ import { type CommandStructure, NUMBER, type Piece, PLAIN_WORD, programsOf } fro
 /** Describes the values of one word of a shell command that needs a placeholder. */
 export interface ValuePattern {
   /**
-   * The fixed start of the word, such as `--out=` or `/data/`. A NUL character in it stands for a credential. The only
-   * character in it that can need shell quoting is `?`.
+   * The fixed text before the placeholder, such as `--out=` or `/data/`. A NUL character in this text stands for a
+   * credential. Apart from `?`, the text has no character that needs shell quoting.
    */
   readonly prefix: string;
-  /** If the word varies only in its credentials, the fixed parts around those credentials, without quotes. */
+  /**
+   * The fixed parts of a word whose only varying parts are credentials, with quotes removed. Undefined for other words.
+   */
   readonly aroundCredentials: readonly string[] | undefined;
   /** True if a value holds a date, a process ID or a generated name, so the same value will not occur again. */
   readonly isGenerated: boolean;
   readonly mayBeEmpty: boolean;
   readonly mayBeNegative: boolean;
   /**
-   * The unusual properties of the values, which a placeholder may not match. `CommandSample` keeps every command whose
-   * value adds such a property, because it may change the suggested rule.
+   * Whether any of the values was empty, was negative, or had unusual characters. A placeholder may not match such
+   * values, so `CommandSample` keeps each command that is the first to have one of these properties.
    */
   readonly seen: {
     readonly empty: boolean;
@@ -87,12 +89,14 @@ export function findPatterns(similar: readonly CommandStructure[]): (ValuePatter
     const kept = findHostWithCredential(values) ?? findSharedPrefix(values);
     const rests = values.map((value) => replaceMarks(value, 'x').slice(kept.length));
     const isNumber = values.every((value) => NUMBER.test(value));
-    // A value that is free text, such as a comment, may be empty next time, so its placeholder must match that too.
-    // After `name=`, one value that looks like text is enough, even if the other values look like a date or a link.
+    // Free text, such as a comment, may be empty next time, so its placeholder must also match an empty value. After
+    // `name=`, the word counts as free text if any of its values looks like text. Elsewhere, all values must look like
+    // text.
     const isFreeText = (piece.name + kept).endsWith('=')
       ? !isNumber && pieces.some((each) => isText(each) || each.value?.includes(' '))
       : kept === '' && !isNumber && pieces.every(isText);
-    // A number after an option may later be negative, as in `-n -5`, and is then a value and not another option.
+    // A number that follows an option, as in `-n 5`, may be negative next time. The placeholder may then match `-5`,
+    // because the program reads it as the option's value and not as another option.
     const isOfOption = isNumber && !isGenerated && first.pieces[index - 2]?.kind === 'option';
     const isWholeWord = piece.kind === 'operand' && kept === '';
     const seen = {
@@ -133,8 +137,9 @@ export function holdsGeneratedName(value: string): boolean {
 }
 
 /**
- * If all values are URLs that are equal up to their path, and one has a redacted credential, returns that common start.
- * Existing rules are compared with `x` in place of each placeholder, so `x` counts as equal to a credential.
+ * Returns the common start of URLs that hold a redacted credential, such as `https://app:PASSWORD@host/`. Returns
+ * undefined if the URLs differ before their paths. An `x` counts as equal to a credential, because the policy's shell
+ * commands are passed in with `x` in place of each placeholder.
  */
 function findHostWithCredential(values: readonly string[]): string | undefined {
   if (!values.some(hasMark)) return undefined;
@@ -158,8 +163,8 @@ function findSharedPrefix(values: readonly string[]): string {
 }
 
 /**
- * Returns the characters of a token that are not in {@link PLAIN_WORD}. A quoted part counts as `'`, so `a'b c'!`
- * yields `'` and `!`. Each redacted value adds one item that describes it.
+ * Returns the characters of a word that are not in {@link PLAIN_WORD}. A quoted part counts as one `'`, so `a'b c'!`
+ * yields `'` and `!`. For each redacted value, the result also has a JSON string of what is known about that value.
  */
 function unusualCharactersOf(piece: Piece): string[] {
   const raw = replaceMarks(piece.raw, 'x');

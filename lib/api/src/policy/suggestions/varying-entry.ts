@@ -17,14 +17,14 @@ import { type CommandStructure, type Piece, PLAIN_WORD, quoteWord } from './comm
 import { holdsGeneratedName, type ValuePattern } from './value-patterns.ts';
 
 /**
- * A suggested rule, or the reason why there is none. `why` and the caveats are clauses that are inserted into messages.
+ * A suggested rule, or the reason why there is none. `why` and `caveats` hold parts of sentences for use in messages.
  */
 export type VaryingEntry<Entry> =
   | {
       readonly ok: true;
       readonly entry: Entry;
       readonly caveats: readonly string[];
-      /** The rule with `{}{}` even where a program may run the value. It is shown only as a risky alternative. */
+      /** A riskier alternative to the suggested rule. It uses `{}{}` even where a program may run the value. */
       readonly widerEntry?: WideEntry;
       /**
        * Variants of the rule that let a credential in a variable assignment begin with `-`, `+`, `@` or `=`. A
@@ -32,7 +32,8 @@ export type VaryingEntry<Entry> =
        */
       readonly signedVariables?: readonly string[];
       /**
-       * Like `signedVariables`, but also for credentials in arguments, which a program could then mistake for options.
+       * Variants of the rule that let any credential begin with `-`, `+`, `@` or `=`, also one in an argument. They are
+       * riskier than `signedVariables`, because a program could mistake such an argument for an option.
        */
       readonly signedWords?: readonly string[];
     }
@@ -115,7 +116,8 @@ export function toShellEntry(
 }
 
 /**
- * Returns the extra rules that let credentials begin with `-`, `+`, `@` or `=`, and the caveats to show with them.
+ * Returns extra variants of a suggested rule for credentials that begin with `-`, `+`, `@` or `=`, which a placeholder
+ * does not match. `ofSigns` holds the warnings to show about such credentials.
  * @param words the parts of the suggested rule, one for each item of `pieces`
  */
 function provideForSigns(
@@ -167,9 +169,9 @@ function keepsShellClosed(entry: string): boolean {
 }
 
 /**
- * Builds an entry of `allowedCommands` with `moreArguments`, for varying commands that are not `sh -c COMMAND`. The
- * entry lists the first arguments that all commands share, and allows any further ones. It is refused if a further
- * argument could choose what runs. To find that out, a placeholder is appended and `reviewEntry` checks the result.
+ * Suggests an item of `allowedCommands` for varying commands that do not have the form `sh -c COMMAND`. The item lists
+ * the first arguments that all commands share, and allows any further ones with `moreArguments`. If a further argument
+ * could choose what runs, the result holds that reason instead of an item.
  */
 export function toPrefixEntry(
   commands: readonly (readonly string[])[],
