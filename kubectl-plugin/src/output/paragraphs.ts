@@ -31,7 +31,10 @@ export function formatParagraphs(paragraphs: readonly Paragraph[]): Line[] {
   return paragraphs.flatMap(({ text, commands = [] }) => [text, ...commands.map(toCommandLine)]);
 }
 
-/** Like {@link formatParagraphs}, but in a pipe a single command follows its sentence on the same line. */
+/**
+ * Formats each sentence with its commands below it, as {@link formatParagraphs} does. There is one difference if the
+ * output goes to a pipe: a sentence with exactly one command then shares its line with that command.
+ */
 export function formatCompactParagraphs(paragraphs: readonly Paragraph[]): Line[] {
   return paragraphs.flatMap((each): Line[] => {
     const [command, ...others] = each.commands ?? [];

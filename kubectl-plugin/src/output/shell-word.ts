@@ -8,8 +8,8 @@ import { currentClusterOptions } from '../base/programs.ts';
  */
 const PLAIN = /^[\w@%+:,./-][\w@%+=:,./-]*$/;
 /**
- * Matches a word that needs no quotes in PowerShell. That is stricter, because PowerShell also expands `@name`, makes
- * an array of `a,b`, and splits `-a.b` and `-a:b`.
+ * Matches a word that needs no quotes in PowerShell. More words need quotes there than in a POSIX shell, because
+ * PowerShell expands `@name`, makes an array of `a,b`, and splits `-a.b` and `-a:b`.
  */
 const PLAIN_IN_POWERSHELL = /^(?:[\w/][\w+=:./-]*|-[\w-]*)$/;
 /** Matches the straight and typographic single quotes. Each ends a PowerShell string, unless it is doubled. */
@@ -70,8 +70,8 @@ export function powerShellWord(text: string): string {
   // Even in quotes, the argument `--%` makes PowerShell pass all following arguments without their quotes.
   if (text === '--%') return `$(throw 'PowerShell cannot pass the argument --%')`;
   if (!CHANGED_BY_OLD_POWERSHELL.test(text)) return toLiteral(text);
-  // PowerShell versions before 7.3 differ in how they pass an argument with both white space and quotes or a final
-  // backslash. No escaping suits all of them, so the command fails there.
+  // Before 7.3, the versions of PowerShell disagree on arguments such as `a "b"` or `a b\`, which combine white space
+  // with a quote or a final backslash. No escaping works in all those versions, so make the command fail in them.
   const forOld = /[\s\u0085]/.test(text)
     ? `throw 'this command needs PowerShell 7.3'`
     : toLiteral(text === '' ? '""' : text.replaceAll(/(\\*)"/g, String.raw`$1$1\"`));

@@ -79,9 +79,9 @@ function fillColumn<Row>(column: Column<Row>, rows: readonly Row[], leastWidth: 
 }
 
 /**
- * Chooses the columns whose cells are printed below their rows, so that the other columns fit into `width` once they
- * are shortened. The first to move are the columns that set `overflow` and cannot be shortened, starting with the
- * widest. If that is not enough, further columns move, starting from the right.
+ * Chooses the columns to take out of a table that is wider than `width`, even after its cells are shortened. The cells
+ * of these columns are printed below their rows instead. Columns that set `overflow` and cannot be shortened are taken
+ * first, starting with the widest. Further columns are then taken from the right, until the table fits.
  */
 function chooseBelow<Row>(columns: readonly FilledColumn<Row>[], width: number): FilledColumn<Row>[] {
   const movable = columns.filter((column) => column.overflow !== undefined && !mayShorten(column));

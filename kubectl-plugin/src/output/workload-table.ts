@@ -87,8 +87,8 @@ function fillSecondLine(row: ListedWorkload, columns: readonly WorkloadColumn[],
   for (const title of SECOND_LINE_TITLES) {
     const column = columns.find((each) => each.title === title);
     if (column === undefined) continue;
-    // The cell NEXT STEP is handled first, and each further cell is inserted to its left. The suggested command thus
-    // ends the line, where it is easy to copy.
+    // Put each further cell to the left of the cells that are already in the line. The first cell, which holds the
+    // suggested command (NEXT STEP), thus stays at the end of the line, where it is easy to copy.
     const longer = `  ${title}: ${escapeUnprintable(column.cell(row))}${line && ` ${line}`}`;
     if (widthOf(longer) <= width) {
       line = longer;

@@ -32,7 +32,10 @@ export interface WriteDefaults {
 }
 
 export const PROTECTING: WriteDefaults = { asks: 'onTerminal', waits: true, timeout: '5m' };
-/** The defaults of commands that replace pods. Without a terminal, such a command fails unless it gets `--yes`. */
+/**
+ * The default options of commands that replace pods, such as `bind`. These commands always ask for confirmation. If
+ * there is no terminal to ask on, they fail unless the user has given `--yes`.
+ */
 export const ROLLING: WriteDefaults = { ...PROTECTING, asks: 'always' };
 export const PROMOTING: WriteDefaults = { ...PROTECTING, timeout: '30s' };
 export const EDITING: WriteDefaults = { asks: 'onTerminal', waits: false, timeout: '1m' };

@@ -12,7 +12,10 @@ import { type AwaitedChange, awaitPolicy, createControllerTimeout, UNDONE_REMEDY
 export interface AwaitedEdit extends AwaitedChange {
   /** The WorkloadPolicy that the agents on the nodes must load. */
   readonly policy: ObjectHandle;
-  /** The object that the command changed: either `policy` itself, or the cluster policy of which it is a copy. */
+  /**
+   * The object that the command changed. If `policy` is the copy of a cluster policy, this is that cluster policy.
+   * Otherwise it is `policy` itself.
+   */
   readonly source: ObjectHandle;
   /** The edit that the command made. It returns undefined for an object that already contains the edit. */
   readonly change: Change;

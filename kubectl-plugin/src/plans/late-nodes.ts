@@ -21,16 +21,21 @@ import { findWorkloadOf, type PodOwners, readPodOwners, toOwnerKey } from '../cl
 
 type Scope = Pick<PolicyException, 'workload' | 'image'>;
 
-/** Describes which pods a change of a policy affects. If no field is set, those are all pods of the policy. */
+/**
+ * Describes which pods are affected when a policy is changed. If no field is set, all pods of the policy are affected.
+ */
 export interface Coverage {
   /**
-   * The workloads and images that the changed exceptions name, if nothing but exceptions changed. The change then
-   * affects only their pods.
+   * The workloads and images whose exceptions were changed. Only their pods are affected. The field is undefined if
+   * anything other than exceptions was changed in the policy.
    */
   readonly scopes?: readonly Scope[] | undefined;
   /** Whether the policy applied to pods without its label before the change, as a policy for all pods does. */
   readonly wasImplicit?: boolean;
-  /** A workload that is about to be bound to the policy. Its pods count although they lack the label so far. */
+  /**
+   * A workload that is about to be bound to the policy. Its pods count as affected, although they do not have the
+   * policy label yet.
+   */
   readonly joining?: Scope;
 }
 
@@ -45,8 +50,9 @@ export async function isInForce(
   coverage: Coverage,
 ): Promise<boolean> {
   const late = listLateNodes(status);
-  // The phase Ready considers only the pods to which the policy applies now. If the policy has just stopped applying to
-  // pods without its label, a late node may still enforce it for those pods.
+  // The phase Ready is usually enough, but it considers only the pods to which the policy applies now. Suppose that the
+  // policy applied to unlabelled pods until this change (`wasImplicit`). A node that has not loaded the change (`late`)
+  // may still enforce the policy for those pods, so that case needs the checks below.
   if (status.phase === 'Ready' && (late.length === 0 || coverage.wasImplicit !== true)) return true;
   const names = new Set<string | undefined>(late.map(({ nodeName }) => nodeName));
   if (!mayLeaveOutLateNodes(status, coverage)) return false;
@@ -92,17 +98,17 @@ export async function areCopiesInForce(
 }
 
 /**
- * Returns whether a command may stop waiting for the unconfirmed nodes on which the change affects no pod. It may only
- * if the status names every unconfirmed node, at least one node has confirmed, and no agent is still loading the
- * policy.
+ * Returns whether a command that has changed a policy may skip waiting for nodes that run no affected pod. That
+ * requires three things: the policy's status names every node that has not confirmed the change, at least one node has
+ * confirmed it, and no agent is still loading the policy.
  */
 function mayLeaveOutLateNodes(status: WorkloadPolicyStatus, { scopes }: Coverage): boolean {
   const late = listLateNodes(status);
   const isTruncated = late.some(({ nodeName }) => nodeName === MORE_NODES);
   const isComplete = !isTruncated && status.successfulNodes + late.length === status.totalNodes;
   if (!isComplete || status.successfulNodes === 0 || late.some(isLoading)) return false;
-  // A node that failed to load the policy would refuse the policy's next pod. So unless only exceptions changed, such a
-  // node cannot be ignored, even if it runs no affected pod now.
+  // A node that failed to load the policy would not start the policy's next pod. So keep waiting for such a node, even
+  // if it runs no affected pod now. This does not apply if only exceptions were changed (`scopes` is set).
   return scopes !== undefined || late.every(({ code }) => code !== 'Failed');
 }
 
@@ -115,7 +121,7 @@ function mayCover({ workload, image }: Scope, pod: Pod, owners: PodOwners): bool
     return false;
   if (workload === undefined || isSameWorkload(workload, findWorkloadOf(pod, owners))) return true;
   const owner = findOwnerToRead(toOwnedPod(pod.metadata));
-  // If the pod's owner could not be read, the pod's workload is unknown, so assume that the change affects the pod.
+  // If the pod's owner could not be read, the pod may belong to `workload`. Count the pod as affected in that case.
   return (
     owner !== undefined && !owners.has(toOwnerKey(pod.metadata.namespace, owner.resource.kind, owner.name))
   );

@@ -95,8 +95,9 @@ function findNextCommand(
 }
 
 /**
- * Returns the next command for a workload that `protect --ready-after` has left in monitor mode. If the advice for the
- * workload has no command, for example because only time must pass, returns a dry run of `protect --ready-after`.
+ * Returns the command to suggest for a workload that `protect --ready-after` has left in monitor mode. Sometimes no
+ * command can make the workload ready, for example because only time must pass. The suggestion is then a dry run of
+ * `protect --ready-after`.
  */
 function findStepCommand(verdict: NamedReadiness | undefined): string | undefined {
   if (verdict?.readiness.step === undefined) return undefined;
@@ -109,8 +110,8 @@ function toPreviewWords({ policy }: NamedReadiness): string[] {
 }
 
 /**
- * Returns the next command on the way to a workload having its own policy in `mode`, such as `protect` or `bind`.
- * Returns undefined if the workload is already there, or if no command helps.
+ * Returns the command that the user should run next to give a workload its own policy in `mode`, such as `protect` or
+ * `bind`. Returns undefined if the workload already has such a policy, or if no command helps.
  */
 function findProtectCommand(workload: WorkloadDetails, mode: PolicyMode): readonly string[] | undefined {
   const { row } = workload;
@@ -132,8 +133,8 @@ function findSwitchCommand({ row, policies }: WorkloadDetails): readonly string[
   const name = row.policies.find(({ mode }) => mode !== 'protect')?.name;
   const monitoring = policies.find(({ metadata }) => metadata.name === name);
   if (monitoring === undefined) return [];
-  // The policy is in protect mode already, yet only monitors this workload. The cause is a container's own mode, an
-  // exception or the pod's mode label, so suggest looking at the policy.
+  // The policy is already in protect mode, so switching its mode would not help. Something else keeps this workload in
+  // monitor mode: a container's own mode, an exception or the pod's mode label. Suggest `policy show` to find it.
   if (monitoring.spec.mode === 'protect') return ['policy', 'show', monitoring.metadata.name, ...where];
   const manager = managerOf(monitoring);
   return manager === undefined

@@ -16,13 +16,14 @@ export interface Plan {
   /** Warnings and other lines for standard error. */
   readonly notes?: readonly Note[];
   /**
-   * Asks the user a question on which the changes depend, and returns the plan to continue with. If this is set, only
-   * the `summary` and `notes` of the present plan are printed before it.
+   * Asks the user a question that must be answered before the writes can be planned, and returns the plan for that
+   * answer. If this field is set, the command prints only the `summary` and `notes` of the present plan, and then asks.
    */
   readonly decide?: (terminal: Terminal, mayAsk: boolean) => Promise<Plan>;
   /**
-   * If set, the command must not make its change, and runs this other plan instead to report why. The `notes` are still
-   * printed. A dry run ignores this field, and so still shows the preview.
+   * A second plan that only reports why the command must not change the cluster. If it is set, the command prints
+   * `notes` and then runs the second plan instead of this one. A dry run ignores the field, and shows the usual
+   * preview.
    */
   readonly refusal?: Plan | undefined;
   /**
@@ -33,7 +34,7 @@ export interface Plan {
   readonly steps?: readonly PlanStep[];
   /** Further plans to make and apply in order. If one fails, the others still run, and the exit code is 1. */
   readonly parts?: readonly (() => Promise<Plan>)[];
-  /** Advice on what the user can do next, printed after the change. A dry run omits it. */
+  /** Lines that tell the user what to do next. They are printed after the cluster was changed, and not in a dry run. */
   readonly next?: readonly Line[];
   /** Notes on what the command has left undone. They are printed last so that they stay in view, also in a dry run. */
   readonly closingNotes?: readonly Note[] | undefined;
@@ -48,16 +49,22 @@ export const SKIPPED = Symbol('skipped');
 /** A step of a plan that sends a request, prints some lines, or does both. */
 export interface Write {
   readonly write?: () => Promise<unknown>;
-  /** Set if the request can succeed only after an earlier write of the plan. A dry run then does not send it. */
+  /**
+   * Whether this request can succeed only after an earlier write was stored. A dry run stores nothing, so it skips such
+   * a request.
+   */
   readonly isDependent?: boolean;
   readonly done?: readonly string[];
-  /** The lines that a dry run prints instead of `done`. The default is `done` with a suffix like "(server dry run)". */
+  /**
+   * The lines that report this write in a dry run. By default, a dry run prints the lines in `done`, and adds a suffix
+   * such as "(server dry run)".
+   */
   readonly would?: readonly string[];
   /** Prints the server's response, which is undefined if no request was sent. */
   readonly show?: (response: unknown) => void;
 }
 
-/** A step that checks whether the plan has failed. It sends no request, so it also runs in a dry run. */
+/** A step of a plan that can end the command with an error. It sends no request, so it also runs in a dry run. */
 export interface Outcome {
   /** Returns the error that ends the command, if any. */
   readonly findFailure: () => PluginError | undefined;
@@ -71,8 +78,8 @@ export interface Wait {
 }
 
 /**
- * The result of one check during a wait: either `done` with the lines to print, or `pending` with what is still
- * missing. `timeout` is the error to throw if the change is still pending when the time is up.
+ * The result of checking once whether a change has taken effect. If it has, `done` holds the lines to print. Otherwise
+ * `pending` says what is still missing, and `timeout` is the error to throw if the command runs out of time.
  */
 export type Progress = { readonly notes?: readonly Note[] } & (
   | { readonly done: readonly Line[] }
@@ -80,8 +87,8 @@ export type Progress = { readonly notes?: readonly Note[] } & (
 );
 
 /**
- * A step that runs up to `parallel` tasks at the same time. Each task prints only its `done` line, and the output of
- * its own steps is hidden. After a task has failed, no further task starts.
+ * A step of a plan that runs several tasks, up to `parallel` of them at the same time. Each task prints one line when
+ * it has finished, and its other output is hidden. After a task has failed, no further task starts.
  */
 export interface Batch {
   readonly parallel: number;

@@ -54,8 +54,8 @@ export async function findCurrentCopies(
   const trials = copies.filter(isTrial).length;
   const wantedTrials = source.spec.trial === undefined ? 0 : namespaceCount;
   if (trials !== wantedTrials || copies.length - trials !== namespaceCount) return undefined;
-  // If the plugin cannot parse the cluster policy, `isCopyOf` compares only the temporary exceptions. The mode of such
-  // a policy can still be changed, so compare the mode here.
+  // For a cluster policy that the plugin cannot parse, `isCopyOf` compares only the temporary exceptions. A user can
+  // still switch the mode of such a policy, so also compare the modes. Otherwise a copy in the old mode would pass.
   const isCurrent = (copy: WorkloadPolicy): boolean =>
     (isReadable(source) ? isReadable(copy) : copy.spec.mode === source.spec.mode) && isCopyOf(copy, source);
   return copies.every(isCurrent) ? copies : undefined;

@@ -56,9 +56,9 @@ export function awaitPods(
         throw new PluginError(`${title}: the policy label of its pod template was ${what}`, UNDONE_REMEDY);
       }
       const { total, updated, available, isDone, hasFailed } = progressOf(object, resource);
-      // An operator may restore the old label shortly after it was changed, so keep watching for `MIN_LABEL_AGE_MS`.
-      // Skip that if the workload has pods and its rollout is complete at the first check, because then this command
-      // has not just changed the label.
+      // An operator may restore the old label shortly after the command has changed it, so keep watching for
+      // `MIN_LABEL_AGE_MS`. That is needed only if the label has changed recently. If the workload has pods and its
+      // rollout is already complete at the first check, the label is older.
       isRecent ||= !isDone || total === 0 || !hasRollouts(resource);
       if (isRecent && waitedMs < MIN_LABEL_AGE_MS && !isLast)
         return { pending: 'checking that no operator restores the previous label', timeout };
@@ -108,8 +108,9 @@ async function listFailedCreations(
 }
 
 /**
- * Returns the state of the wait once Kubernetes reports the rollout as complete. A binding stays pending while some
- * pods lack the label, whereas an unbinding ends with a warning about the pods that still have one.
+ * Decides whether the wait is over, once Kubernetes reports the workload's rollout as complete. After `bind`, the wait
+ * continues while some pods lack the policy label. After `unbind`, the wait ends, and a warning names the pods that
+ * still have the label.
  * @param others the names of the pods whose policy label is not the wanted one
  */
 function describeFinishedRollout(

@@ -83,8 +83,8 @@ export function awaitPolicy(
         return { pending: 'no node has reported the change yet', timeout };
       const total = counted(status.totalNodes, 'node');
       if (!(await isInForce(client, policy, status, coverage))) {
-        // A node has the code Missing while its agent starts, which passes. So fail before the timeout only if a node
-        // reports the code Failed.
+        // A node has the code `Missing` for a short time while its agent starts. That is no reason to give up. So fail
+        // before the timeout only if a node has the code `Failed`.
         const hasFailure = status.nodesWithIssues.values().some(({ code }) => code === 'Failed');
         if (status.phase === 'Failed' && (hasFailure || isLast)) {
           const nodes = `${counted(status.failedNodes, 'node')} (${shortList([...status.nodesWithIssues.keys()].map(quote))})`;
@@ -137,7 +137,8 @@ export function awaitClusterPolicy({ client, name, title, get }: ObjectHandle, c
           done: [inForce, ...describeExcludedPods(statuses)],
         };
       }
-      // Keep waiting even if a namespace has failed, because a namespace also counts as failed while an agent restarts.
+      // Keep waiting even if the status lists a namespace as failed. That also happens for a short time while an agent
+      // restarts.
       return {
         notes: namespacesWithIssues.map(warnOfIssue),
         pending: `the policy is ready in ${readyNamespaces} of ${counted(total, 'namespace')}`,
@@ -154,15 +155,18 @@ function warnOfIssue({ namespace, message }: NamespaceIssue): Warning {
   return { warning: `namespace ${namespace}: ${message}` };
 }
 
-/** Returns whether a cluster policy is not Ready only because of nodes that run no pod of its namespaces. */
+/**
+ * Returns whether a cluster policy is in force for all its pods although its status is not Ready. That is so if the
+ * nodes that have not confirmed the policy run no pod of its namespaces.
+ */
 async function lacksOnlyUnusedNodes(
   client: Connection['client'],
   policy: ClusterWorkloadPolicy,
   namespaceCount: number,
 ): Promise<boolean> {
   const copies = await findCurrentCopies(client, policy, namespaceCount);
-  // If all copies are Ready, no unconfirmed node keeps the cluster policy from being Ready. Its status is then either
-  // out of date or shows another problem.
+  // If every copy is Ready, the nodes cannot be the reason why the cluster policy is not Ready. Its status is then out
+  // of date or shows another problem, so return false.
   if (copies === undefined || copies.every(({ status }) => status?.phase === 'Ready')) return false;
   return await areCopiesInForce(client, copies);
 }
@@ -177,8 +181,8 @@ function warnOfLateNodes(statuses: Iterable<WorkloadPolicyStatus>): readonly War
 }
 
 /**
- * Returns the status of a cluster policy's copy in each namespace. The copies for a trial are skipped, because they
- * apply on the same nodes.
+ * Returns the status of a cluster policy's copy in each namespace. The copies for a trial are skipped, because their
+ * statuses would name the same nodes again.
  */
 async function listManagedStatuses(client: Connection['client'], name: string) {
   const statuses = new Map<string, WorkloadPolicyStatus>();

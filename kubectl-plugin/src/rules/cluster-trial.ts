@@ -83,8 +83,8 @@ export function withAdoption(object: KubeObject, shown: Trial): KubeObject {
   }
   const adopted = withSpec(object, { executables, trial: undefined });
   if (shown.exceptions === undefined || shown.exceptions.length === 0) return adopted;
-  // Mark each of the trial's exceptions that has an end time as temporary, which stores it in the policy's metadata. In
-  // the spec, the next sync from git would remove it.
+  // If an exception of the trial has an end time, mark it as `temporary`, so that it is stored in the policy's
+  // metadata. If it were stored in the spec, the next sync from git would remove it.
   const moved = shown.exceptions.map((each): PolicyException =>
     each.until === undefined ? each : { ...each, temporary: true },
   );

@@ -45,7 +45,10 @@ export function workloadOperand(written: WorkloadReference): string {
   return `${kind.toLowerCase()}/${name}`;
 }
 
-/** Turns changes of rules into exceptions, one for each container and scope. Each also gets the fields of `common`. */
+/**
+ * Turns changes of a policy's rules into exceptions. Changes for the same container of the same workload or image share
+ * one exception. Every exception also gets the fields of `common`, such as a reason.
+ */
 export function toExceptions(changes: readonly RuleChange[], common: PolicyException): PolicyException[] {
   const groups = Map.groupBy(changes, ({ container, scope }) => JSON.stringify([container, scope]));
   const exceptions: PolicyException[] = [];
@@ -61,7 +64,7 @@ export function toExceptions(changes: readonly RuleChange[], common: PolicyExcep
 
 export type ExceptionEdit = (exceptions: readonly PolicyException[]) => readonly PolicyException[];
 
-/** Returns an edit that adds these exceptions to a policy's list, each with {@link addException}. */
+/** Returns a function that adds the exceptions `added` to a policy's list of exceptions. */
 export function adding(added: readonly PolicyException[], nowMs = clusterNowMs()): ExceptionEdit {
   return (exceptions) => added.reduce((all, each) => addException(all, each, nowMs), exceptions);
 }

@@ -58,7 +58,8 @@ export interface EditedObject {
 }
 
 /**
- * Applies changes to the rules of a policy, in memory. Throws a PluginError for an unknown container or beyond a limit.
+ * Returns a copy of a policy with `changes` applied to its rules, and writes nothing to the cluster.
+ * @throws PluginError if a change names an unknown container, or if the result exceeds a size limit
  */
 export function editPolicy(object: KubeObject, changes: readonly RuleChange[]): EditedObject {
   return editRules(object, policyOf(object).spec.rulesByContainer, changes);
@@ -129,7 +130,8 @@ function refusalError(refusal: RulesRefusal, policy: string, container: string):
 }
 
 /**
- * Yields warnings about added paths and settings that allow too much, and about removed paths that `rules` still allow.
+ * Yields the warnings for one change of a container's rules. For `allow`, it warns of additions that allow too much.
+ * For `deny`, it warns of each removed path that something else in `rules` still allows, such as a pattern.
  */
 export function* changeWarnings(
   { verb, container, settings }: RuleChange,

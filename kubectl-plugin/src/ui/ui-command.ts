@@ -16,8 +16,8 @@ import { parseRoute } from './server/route.ts';
 import { toFrame, toWorkloadList } from './server/views.ts';
 
 /**
- * The longest time for which a request of the page waits for a change. All tabs of a browser share six connections to
- * the server, so long waits would block the requests of other tabs.
+ * The longest time for which the server holds a request of the browser page while it waits for a change in the cluster.
+ * All tabs of a browser share six connections to the server, so longer waits would block the other tabs.
  */
 const POLL_MS = 2_000;
 const MAX_IDLE_MS = 7 * 86_400_000;

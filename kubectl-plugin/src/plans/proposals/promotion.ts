@@ -80,7 +80,7 @@ export interface Promotion {
   readonly amend?: (proposal: KubeObject, podSpec: PodSpec | undefined) => Promise<Amendments>;
   /** Set if `amend` adds the paths that were found by analyzing the workload's images (`--add-draft`). */
   readonly addsDraft?: boolean;
-  /** Allows a promotion to protect mode even if the policy would deny something that ran during learning. */
+  /** Whether to promote the proposal to protect mode even if the new policy would deny an exec that learning saw. */
   readonly insists?: boolean;
 }
 
@@ -154,8 +154,9 @@ export async function preparePromotion(
   const policy = validValue(promoted, (problems) => new PluginError(`${title}: ${problems}`));
   const { notes, hasGaps } = reviewLearning(proposal, prepared);
   notes.push(...strengthened.notes, ...strengthened.warnings.map((warning) => ({ warning })));
-  // Normally `bind` warns that an operator may put the policy label on running pods. If the workload is a custom
-  // resource that is deployed from git, the user adds the label in git and never runs `bind`, so warn here.
+  // An operator may put the policy label on pods that are already running, and `bind` normally warns of that. But if
+  // the operator's custom resource is deployed from git, the user adds the label in git and never runs `bind`. So print
+  // the warning here.
   if (
     tool !== undefined &&
     proposal.metadata.ownerReferences.some((owner) => customKind(owner) !== undefined)
@@ -307,7 +308,8 @@ function describeNextStep(
 }
 
 /**
- * Returns a step that waits until the controller has created the policy, or has reported why it cannot.
+ * Returns a step that waits until the controller has created the policy from the proposal. The step fails if the
+ * controller reports that it cannot promote the proposal.
  * @param before the error that the proposal already showed from an earlier attempt, if any
  */
 function awaitPromotion(connection: Connection, promotion: Promotion, before: string | undefined): Wait {

@@ -108,8 +108,8 @@ export async function planBinding(
   for (const loss of describeRebinding(policies, containers, [before, policy], workload))
     warnings.push(`${LOWERS} ${loss}`);
 
-  // To warn of shell commands that the new policy would deny, check the violations of each policy in the namespace
-  // against the new policy's spec. The workload's shell commands are recorded in the policies that applied so far.
+  // Prepare a warning about the recorded shell commands that the new policy would deny. Those commands are stored in
+  // the violations of the workload's earlier policies, so pair every policy of the namespace with the new spec.
   const changes = wanted === undefined ? [] : policies.map((each) => [each, wanted.spec] as const);
 
   const from = before === undefined ? '' : ` (currently bound to ${quote(before)})`;

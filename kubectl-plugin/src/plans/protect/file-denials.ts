@@ -19,8 +19,8 @@ import { describeUnknownDenials, previewDenials } from './protection-preview.ts'
 type FileChange = readonly [stored: WorkloadPolicy, next: WorkloadPolicySpec];
 
 /**
- * Warns of the reported execs that the files would begin to deny by changing a mode. Only stored violations are
- * considered, so a workload without a warning is not necessarily ready for protect mode.
+ * Warns of the execs that monitor mode has reported, and that will be denied because the user's policy files change a
+ * mode. Only stored violations are checked, so a workload without a warning may still not be ready for protect mode.
  */
 export function previewFileDenials(changes: readonly FileChange[]): Warning[] {
   const switched = changes.filter(([{ spec }, next]) => {
@@ -34,8 +34,9 @@ export function previewFileDenials(changes: readonly FileChange[]): Warning[] {
 }
 
 /**
- * Does the work of {@link previewFileDenials} for cluster policies, whose violations are in their namespace copies. The
- * copies are read only if a file changes a mode or the choice of namespaces, or starts or ends a trial.
+ * Warns of the reported execs that will be denied once the user applies the `given` cluster policies. The violations
+ * are read from the cluster policies' copies in the namespaces. That is skipped unless a `given` policy changes a mode,
+ * changes which namespaces it applies to, or starts or ends a trial.
  */
 export async function previewClusterFileDenials(
   client: ApiClient,
@@ -62,15 +63,18 @@ export async function previewClusterFileDenials(
     const { name } = namespace.metadata;
     const [next] = selectClusterPolicies([...byName.values()], { name, labels: labelsOf(namespace) }, []);
     if (next === undefined) continue;
-    // Use the violations of the cluster policy's copies in this namespace. Include the trial's copy only if the new
-    // version of the policy has no trial, because that version may have adopted the trial's rules.
+    // Collect the violations from the cluster policy's copies in this namespace. If the new version of the policy has
+    // no trial, it may have adopted the trial's rules. In that case, the violations in the trial's copy count too.
     const own = copiesIn.get(name)?.filter((copy) => !isTrial(copy) || next.spec.trial === undefined) ?? [];
     for (const copy of own) changes.push([copy, toPolicyCopy(next, name).spec]);
   }
   return previewFileDenials(changes);
 }
 
-/** Returns the fields of a cluster policy that decide where it denies, so that two versions can be compared. */
+/**
+ * Returns the fields of a cluster policy that decide in which namespaces and workloads it denies execs. The caller
+ * compares these fields between two versions of the policy.
+ */
 function reachOf({ spec }: ClusterWorkloadPolicy): unknown[] {
   return [
     spec.mode,

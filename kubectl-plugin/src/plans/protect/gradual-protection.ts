@@ -26,7 +26,10 @@ export interface ReadyAfter {
 
 export interface GradualRun {
   readonly added: readonly ExceptionScope[];
-  /** The {@link scopeKey} of each exception that no longer needs to keep its containers in monitor mode. */
+  /**
+   * The exceptions to remove, because their containers no longer need to stay in monitor mode. Each is given by its
+   * {@link scopeKey}, a string that identifies the containers that it covers.
+   */
   readonly ended: ReadonlySet<string>;
 }
 
@@ -34,9 +37,10 @@ export interface GradualRun {
 export type StillMonitored = ReadonlyMap<JudgedWorkload, readonly PolicyException[]>;
 
 /**
- * Decides which exceptions for monitor mode a run of `protect --ready-after` adds, and which it ends.
- * @param switched the namespaces whose policy this run switches to protect mode. Only they get new exceptions, because
- * a violation must not move an already protected workload back to monitor mode.
+ * Decides which exceptions `protect --ready-after` adds and removes. These exceptions keep the workloads that are not
+ * ready in monitor mode.
+ * @param switched the namespaces that this command switches to protect mode. Only they get new exceptions, because a
+ *   violation must not move an already protected workload back to monitor mode.
  */
 export function planGradualRun(judged: readonly JudgedWorkload[], switched: ReadonlySet<string>): GradualRun {
   const added: ExceptionScope[] = [];
@@ -49,23 +53,26 @@ export function planGradualRun(judged: readonly JudgedWorkload[], switched: Read
       for (const exception of waiting) released.add(keyOf(exception));
       continue;
     }
-    // A workload that is not ready may get an exception for the image of an injected sidecar, such as a mesh proxy. If
-    // ready workloads have the same sidecar, that exception would keep it in monitor mode there too. So it is used only
-    // if the sidecar itself ran something that would be denied, or if violations may have been lost.
+    // An exception for the image of an injected sidecar, such as a mesh proxy, keeps that sidecar in monitor mode in
+    // every workload of the namespace. If a ready workload has the sidecar, such an exception is therefore avoided. It
+    // is still needed if the sidecar itself ran something that would be denied, or if violations may have been lost.
     const isNeeded = (scope: ExceptionScope): boolean =>
       !sidecars.has(keyOf(scope)) ||
       observation.gap !== undefined ||
       denied.some(({ exec }) => exec.containerName === scope.container);
     if (switched.has(namespace)) added.push(...scopes.filter(isNeeded));
-    // If one exception keeps this whole workload in monitor mode, the workload needs no other. An exception for its
-    // image may then end, so that Jobs with the same image do not stay in monitor mode.
+    // If the workload has an exception for all its containers (`own`), it does not need one for its image too. Let the
+    // exception for the image end, so that it does not keep Jobs with the same image in monitor mode.
     const own = waiting.filter(({ image, container }) => image === undefined && container === undefined);
     for (const exception of own.length > 0 ? own : waiting.filter(isNeeded)) needed.add(keyOf(exception));
   }
   return { added, ended: released.difference(needed) };
 }
 
-/** Returns the {@link scopeKey} (namespace, image and name) of each sidecar that was injected into a ready workload. */
+/**
+ * Returns a key for each sidecar that was injected into a workload which is ready for protect mode. The key consists of
+ * the namespace, the image and the container name.
+ */
 function findReadySidecars(judged: readonly JudgedWorkload[]): ReadonlySet<string> {
   const keys = new Set<string>();
   for (const workload of judged.filter(({ verdict }) => verdict === 'ready')) {
@@ -76,8 +83,8 @@ function findReadySidecars(judged: readonly JudgedWorkload[]): ReadonlySet<strin
 }
 
 /**
- * Returns whether there are exceptions, and each covers only a sidecar, by naming its image and container. The
- * workload's first container is taken to be the application, which then stays protected.
+ * Returns whether `exceptions` is not empty and covers only sidecars, so that the application stays protected. An
+ * exception counts if it names an image and a container other than the first, which is taken to be the application.
  */
 function coverOnlySidecars(
   { object, pods }: JudgedWorkload,

@@ -69,7 +69,10 @@ function propertiesOf(schema: unknown) {
   return recordOf(recordOf(schema)['properties']);
 }
 
-/** Returns the settings of a policy that `protect` creates. They include `initFiles` if the cluster supports it. */
+/**
+ * Returns the rules for a policy that `protect` creates. `initFiles: Allow` is left out if `obstacle` gives a reason
+ * why the cluster would reject it.
+ */
 export function toNewSettings(obstacle: InitFilesObstacle): Settings {
   return obstacle === undefined ? { ...IMAGE_SETTINGS, ...INIT_FILES } : IMAGE_SETTINGS;
 }

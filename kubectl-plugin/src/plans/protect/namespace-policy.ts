@@ -22,7 +22,10 @@ import type { NamespaceWorkloads } from '../../views/workloads/workload-pods.ts'
 export const NAMESPACE_POLICY = 'namespace-default';
 /** The name of the policies that `protect cluster` and `protect namespace` create. */
 export const IMAGE_POLICY = 'only-images';
-/** The settings that `protect` gives a new policy, whichever version is installed in the cluster. */
+/**
+ * The rules that `protect` gives every new policy for a namespace or a cluster. They allow the unchanged files of the
+ * image, and the files on read-only volumes.
+ */
 export const IMAGE_SETTINGS = { imageFiles: 'All', drift: 'Deny', readOnlyVolumes: 'Allow' } as const;
 
 /** Returns the words that select this cluster policy after `protect` or `unprotect`, such as `cluster --name x`. */
@@ -123,9 +126,9 @@ function createPolicy(
 }
 
 /**
- * Makes a policy the default of its namespace, and allows the paths and patterns in `plan`, which cover the scripts on
- * volumes. One that an earlier run has added is skipped, so it stays out if the user has removed it since. The policy's
- * mode changes only if `mode` is given.
+ * Returns the policy as the default policy of its namespace, with the paths and patterns of `plan` added. These allow
+ * the scripts on volumes. A path or pattern that an earlier run of the command added is never added again, because the
+ * user may have removed it. The policy's mode changes only if `mode` is given.
  */
 export function withVolumePlan(
   policy: KubeObject,
@@ -133,9 +136,9 @@ export function withVolumePlan(
   mode: PolicyMode | undefined,
 ): KubeObject {
   const { spec } = policyOf(policy);
-  // An annotation lists the paths and patterns that earlier runs have added, but a policy from an earlier release lacks
-  // it. In that case, skip every pattern that also matches a writable volume (`plan.risks`), because the user may have
-  // removed it on purpose.
+  // `known` holds the paths and patterns that are not added again, because the user may have removed them on purpose.
+  // They come from an annotation in which the command records what it adds. A policy from an earlier release lacks that
+  // annotation. For such a policy, skip the patterns that also match a writable volume (`plan.risks`).
   const known = new Set(derivedEntries(policy) ?? plan.risks.keys());
   const isNew = (entry: string) => !known.has(entry);
   const settings = { allowed: plan.paths.filter(isNew), allowedPatterns: plan.patterns.filter(isNew) };

@@ -144,7 +144,10 @@ export function toNamespaceWrite(
   };
 }
 
-/** Adds settings to a policy's default rules, and to the rules of each container that does not inherit the default. */
+/**
+ * Adds rules such as `shells: Deny` to a policy's `defaultRules`, and to each container that does not inherit from
+ * `defaultRules`.
+ */
 function withAdditions(object: KubeObject, additions: Settings | undefined): KubeObject {
   if (additions === undefined) return object;
   const changes: RuleChange[] = [];

@@ -109,9 +109,9 @@ async function planWrites(
   let refusal: Plan | undefined;
   for (const { handle, current, change } of writes)
     refusal ??= await planRefusalForHelm(handle, current, change(current));
-  // `refusal` is set if a later `helm upgrade` could keep the stricter policy but remove its new exceptions. The
-  // command then only prints the policy and fails. With `--ready-after`, build the preview anyway, because the user
-  // needs a dry run to get the policy file for the chart.
+  // If a later `helm upgrade` could keep the stricter rules but remove their new exceptions, the command must not write
+  // them. The plan `refusal` then prints the policy and fails. With `--ready-after`, go on to build the preview,
+  // because the user needs a dry run to get the policy file for the Helm chart.
   if (refusal !== undefined && readyAfter === undefined) return refusal;
   const preview = { ...(await previewSurvey(client, survey, draft)), refusal };
   const report = waiting === undefined ? {} : reportGradualRun(judged, waiting);
@@ -147,8 +147,8 @@ function toFile(policy: KubeObject): KubeObject {
 }
 
 /**
- * Makes a write fail if the policy's spec has changed since the preview. `--ready-after` needs this, because it checked
- * the readiness of the workloads against the previewed spec.
+ * Makes a write fail if the policy's spec has changed since the preview. `--ready-after` has checked the workloads
+ * against the previewed spec, so a workload that it found ready might not be ready under another spec.
  */
 function withUnchangedSpec(write: PolicyWrite): PolicyWrite {
   function change(stored: KubeObject): KubeObject {

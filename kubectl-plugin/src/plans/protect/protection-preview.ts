@@ -37,8 +37,8 @@ export interface PreviewTarget extends NamespaceWorkloads {
 }
 
 /**
- * Lists the workloads of a namespace for the preview. `pods` starts with the pod template if there is one, and
- * `policies` holds the policies of the namespace as they will be after the change.
+ * Lists the workloads of a namespace for the preview of `protect`. In each result, `pods` holds the workload's pod
+ * template, if any, followed by its pods. `policies` holds the namespace's policies as they will be after the command.
  */
 export function listPreviewed(target: PreviewTarget) {
   const { namespace, name } = target.policy.metadata;
@@ -218,8 +218,9 @@ export function describeUnknownDenials(cause: string): string {
 }
 
 /**
- * Yields, for each workload, the reported execs that the spec `next` denies, as one line per container and executable.
- * `unknown` holds the shells for which that cannot be decided, because their command was not recorded.
+ * Checks the violations that `policy` reported in monitor mode against its new spec `next`, and yields one result for
+ * each workload. `denied` has a line for each container and executable that `next` denies. `unknown` has the lines for
+ * shells whose command was not recorded, so that it is unknown whether `next` denies them.
  */
 function* describeDenials(
   policy: WorkloadPolicy,

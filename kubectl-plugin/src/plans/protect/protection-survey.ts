@@ -41,12 +41,15 @@ export interface Survey {
   readonly writes: readonly PolicyWrite[];
   readonly facts: SurveyFacts;
   /**
-   * The namespaces that the command switches to denying rules that have run in monitor mode before. `judged` says
-   * whether each of their workloads is ready for that.
+   * The namespaces in which the command begins to enforce rules that have run in monitor mode before. The field
+   * `judged` says which of their workloads are ready for protect mode.
    */
   readonly monitored: ReadonlySet<string>;
   readonly judged: readonly PreviewedWorkload[];
-  /** The workloads that go to protect mode without having been monitored. Undefined if no namespace does that. */
+  /**
+   * The workloads that the command puts into protect mode although the rules have never run in monitor mode for them.
+   * The field is undefined if that happens in no namespace.
+   */
   readonly untried: readonly PreviewedWorkload[] | undefined;
   /** The workloads that stay in monitor mode because they are not ready. Undefined without `--ready-after`. */
   readonly waiting: StillMonitored | undefined;
@@ -54,7 +57,8 @@ export interface Survey {
 }
 
 /**
- * Reads what is known about the affected workloads, and checks the readiness of those that will begin to be denied.
+ * Reads the data about the workloads that `protect` affects. For each workload whose execs will begin to be denied, it
+ * checks whether the workload is ready for protect mode.
  * @throws PluginError if `--ready-after` cannot check the workloads, or would need too many exceptions
  */
 export async function surveyDraft(
@@ -136,8 +140,9 @@ async function readFacts(client: ApiClient, writes: readonly PolicyWrite[]) {
 }
 
 /**
- * Throws a PluginError if `--ready-after` cannot check readiness: the rules have not been monitored yet, or some data
- * is unreadable. An unreadable list looks empty, so its workloads would otherwise be protected without any check.
+ * Throws a PluginError if `--ready-after` cannot check which workloads are ready. That is so if the rules have not run
+ * in monitor mode yet, or if some objects cannot be read. Workloads that cannot be read would get no exception, and so
+ * would go to protect mode unchecked.
  */
 function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): void {
   for (const { verb, handle, current, restartsEvidence } of writes) {
@@ -157,8 +162,9 @@ function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): voi
 }
 
 /**
- * Returns the stored policy whose violations show what the new policy will deny: either the policy of the same name, or
- * the namespace's copy of the trial. Returns undefined if the rules have never been monitored.
+ * Returns the existing policy whose violations show what the new policy will deny. Depending on `evidence`, that is the
+ * policy of the same name, or the trial's copy in the namespace. Returns undefined if the new rules have never run in
+ * monitor mode.
  */
 function findWitness({ policy, policies }: PreviewTarget, evidence: Evidence): WorkloadPolicy | undefined {
   if (evidence === 'none') return undefined;
@@ -166,7 +172,10 @@ function findWitness({ policy, policies }: PreviewTarget, evidence: Evidence): W
   return policies.find(({ metadata }) => metadata.name === policy.metadata.name);
 }
 
-/** Pairs each stored policy that has reported violations with the spec that its namespace will have. */
+/**
+ * Returns a pair for each affected namespace: the existing policy that holds the violations, and the spec that will
+ * apply there after the write.
+ */
 function listPolicyChanges({ targets, evidence }: PolicyWrite): PolicyChange[] {
   return targets.flatMap((target) => {
     const witness = findWitness(target, evidence === 'trial' ? 'trial' : 'policy');

@@ -46,8 +46,8 @@ export interface NamespaceState extends NamespaceWorkloads {
 }
 
 /**
- * Says whose violations show what a change will begin to deny: those of the policy itself, or those of its trial.
- * `none` means that the new rules have never run in monitor mode.
+ * Says where to find the violations that show what a stricter policy will deny: in the `policy` itself, or in its
+ * `trial`. `none` means that there are no such violations, because the new rules have never run in monitor mode.
  */
 export type Evidence = 'policy' | 'trial' | 'none';
 
@@ -62,7 +62,8 @@ export interface PolicyWrite {
   /** Each affected namespace, with the policy that it will have after the write. */
   readonly targets: readonly (NamespaceState & PreviewTarget)[];
   /**
-   * Says whose violations predict the new denials. Set only if the write switches to protect mode or adds rules in it.
+   * Says whether the violations of the policy or those of its trial show what this write will begin to deny. It is set
+   * only if the write switches the policy to protect mode, or adds rules to a policy in protect mode.
    */
   readonly evidence: Evidence | undefined;
   /** The time since which the policy has had its present rules, in milliseconds since 1970. */
@@ -99,7 +100,7 @@ export interface ProtectionDraft {
   /** The lines of the preview that do not depend on the user's answers. */
   readonly notes?: readonly Note[];
   readonly namespaces: readonly NamespaceState[];
-  /** The policies that will deny shells. Undefined if the change does not concern shells. */
+  /** The policies that will deny shells to applications. It is undefined if the command adds no such rule. */
   readonly shellTargets: readonly PreviewTarget[] | undefined;
   readonly initFilesObstacle: InitFilesObstacle;
   readonly toWrites: (answers: Answers) => readonly PolicyWrite[];
@@ -145,6 +146,7 @@ export function reportPolicy(verb: PolicyWrite['verb'], title: string, mode: Pol
 
 /**
  * Returns the commands to suggest after `protect` has put a policy into `mode`.
+ * @param scope the words after `protect` that select the policy, such as `cluster` or `namespace shop`
  * @param where the option that selects the policy's violations, such as `-A` or `-n shop`
  */
 export function describeNext(mode: PolicyMode, scope: string, where: string): readonly string[] {
@@ -156,7 +158,7 @@ export function describeNext(mode: PolicyMode, scope: string, where: string): re
   ];
 }
 
-/** Returns a sentence that explains the rule on shells, if the added settings contain that rule. */
+/** Returns a sentence that explains `shells: Deny` to the user, if that rule is among the `additions`. */
 export function describeAdditions(additions: Settings | undefined): string | undefined {
   return (
     additions?.shells &&

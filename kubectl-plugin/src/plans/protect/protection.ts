@@ -83,7 +83,10 @@ interface RuleEdit {
   readonly apply: (object: KubeObject) => KubeObject;
   /** Whether new exceptions are added to the enforced rules or to the trial. */
   readonly part: 'enforced' | 'trial';
-  /** Set if the edit adds enforced rules. It says whether a trial has tested them (`trial`) or not (`none`). */
+  /**
+   * Says whether a trial has tested the added rules (`trial`) or not (`none`). It is set only if the edit adds rules
+   * that are enforced at once.
+   */
   readonly evidence?: Evidence;
   readonly restartsEvidence: boolean;
   readonly deniesShells: boolean;
@@ -95,7 +98,7 @@ interface RuleEdit {
 interface ClusterOptions {
   readonly name: string;
   readonly namespaceSelector?: NamespaceSelector | undefined;
-  /** Set by `--init-files`. The setting only allows more, so it goes into the enforced rules without a trial. */
+  /** Whether to add `initFiles: Allow` (`--init-files`). That rule denies nothing, so it needs no trial first. */
   readonly addsInitFiles?: boolean;
 }
 
@@ -176,9 +179,9 @@ async function readDraft(
     (each) => previous?.spec.mode === 'protect' && before.get(each) === previous,
   );
   const evidence = edit.evidence ?? (wasDenying ? undefined : 'policy');
-  // Adopting a trial deletes the trial's violations. A later `protect --ready-after` would need those violations to
-  // check the workloads that are still in monitor mode. So the time for which these workloads have been monitored must
-  // be counted from zero again.
+  // Adopting a trial deletes its violations. If some workloads are still in monitor mode, a later
+  // `protect --ready-after` would miss their violations, and could wrongly find them ready. So the time for which they
+  // have been monitored must be counted from zero again.
   const losesEvidence = evidence === 'trial' && policy.spec.exceptions.some(isUntilReady);
   let allowed = addsInitFiles ? INIT_FILES_EFFECT : undefined;
   if (existing === undefined) allowed = describeImageSettings(policy.spec.executables);
@@ -250,7 +253,8 @@ function toRuleEdit(
 }
 
 /**
- * Returns the edit for a request that makes no existing policy stricter: the policy is new, or has the rules already.
+ * Returns the edit for a `protect cluster` that adds no rule to an existing policy. That is so if the policy is new, or
+ * if it already has the requested rules.
  */
 function keepRules({ additions }: ClusterRequest): RuleEdit {
   return {
@@ -271,8 +275,8 @@ function startTrial(additions: Settings, running: Trial | undefined): RuleEdit {
   return {
     apply: (object) => withRulesOnTrial(object, additions),
     part: 'trial',
-    // When rules are added to a running trial, its time in monitor mode must be counted from zero again. A new trial
-    // needs no such reset: it gets new copies in the namespaces, and the time is counted from their creation.
+    // Rules that are added to a running trial have not been tested yet, so the trial's time in monitor mode must be
+    // counted from zero again. A new trial needs no reset, because its time counts from the creation of its copies.
     restartsEvidence: running !== undefined && !hasSettings(running.executables, additions),
     deniesShells: additions.shells === 'Deny',
     effect: `The trial tests these rules: ${rules}. They deny nothing, and report violations under the name ${TRIAL_POLICY_NAME}. The other rules of the policy stay enforced.`,
@@ -280,9 +284,9 @@ function startTrial(additions: Settings, running: Trial | undefined): RuleEdit {
 }
 
 /**
- * Returns an edit that starts a trial and makes it record the arguments of its violations, unless a running trial has
- * turned recording off. It is used only if the administrator has agreed to such recording, by setting the chart value
- * `learning.commands`.
+ * Returns an edit that starts a trial which records the arguments of its violations. If a running trial has turned
+ * recording off, it stays off. The caller uses this only if the administrator has agreed to recording arguments, by
+ * setting the chart value `learning.commands`.
  */
 function startRecordingTrial(additions: Settings, running: Trial | undefined): RuleEdit {
   const violationArguments = running?.executables.violationArguments ?? 'Record';
@@ -342,8 +346,8 @@ function describeTrialSteps(scope: string): readonly string[] {
 }
 
 /**
- * Returns each namespace with the copy of the cluster policy that it will have. An existing copy keeps its name and its
- * violations, because the controller updates it in place.
+ * Returns each namespace, together with the copy of `policy` that the controller will put there. If the namespace
+ * already has a copy, the result keeps that copy's name and violations, because the controller updates it in place.
  */
 function toTargets(
   policy: ClusterWorkloadPolicy,
@@ -357,9 +361,9 @@ function toTargets(
 }
 
 /**
- * Pairs each namespace with the policy that will deny shells there, so that exceptions can be suggested for it. If the
- * exceptions belong to a trial, the policy is named like the trial's copy in that namespace, because a suggested
- * command must use that name to add an exception to the trial.
+ * Pairs each namespace with the policy that will deny shells there, so that exceptions can be suggested for it. If
+ * `part` is `trial`, the policy gets the name of the trial's copy in the namespace. The suggested commands then use
+ * that name, and so add their exceptions to the trial.
  */
 function toShellTargets(
   policy: ClusterWorkloadPolicy,

@@ -21,8 +21,9 @@ type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkException; st
 export type AllowFacts = Parameters<typeof listBulkExceptions>[0];
 
 /**
- * Three reasons why `policy allow --from-violations` may leave out a shell command although no attack is suspected. In
- * these cases, the user is advised to review the shell command, and not to run `policy protect`.
+ * Three of the reasons for which `policy allow --from-violations` does not allow a recorded shell command. None of them
+ * marks the workload as attacked. The plugin then asks the user to review the shell command, instead of suggesting
+ * `policy protect`.
  */
 const HELD_BACK: ReadonlySet<LeftCause | undefined> = new Set(['afterLoss', 'addition', 'droppedCaller']);
 
@@ -45,8 +46,8 @@ export class ReadinessAdvice {
   }
 
   /**
-   * Returns the commands that allow what the workload runs, or else record its arguments. Empty if no narrow rule
-   * helps.
+   * Returns suggested commands that allow the programs which the workload runs. If their arguments are needed first,
+   * the commands start recording them. The result is empty if only a broad rule could allow the programs.
    */
   of(workload: JudgedWorkload): Paragraph[] {
     const { denied, observation, scopes } = workload;
@@ -56,7 +57,8 @@ export class ReadinessAdvice {
 
     const shells = this.#listShells();
     const active = denied.flatMap(({ exec }) => (isUnrecorded(exec) ? [] : (shells.get(exec) ?? [])));
-    // Learning has often seen the same shell commands as the violations. Skip those findings, to advise only once.
+    // Learning and a violation have often recorded the same shell. Leave out of `others` each path that `active`
+    // already covers, so that the user gets only one suggestion for it.
     const paths = new Set(active.map(({ step }) => step.exec.executablePath));
     const others = denied.filter(({ exec }) => !isUnrecorded(exec) && !paths.has(exec.executablePath));
     const target = { ...this.#facts, policy: this.#policy };
@@ -74,8 +76,9 @@ export class ReadinessAdvice {
   }
 
   /**
-   * Returns advice, without a command to paste, on reviewing the workload's shell commands that may be an attack. The
-   * result is empty if no narrow rule could allow any of them.
+   * Returns a paragraph that asks the user to review those shell commands of the workload that may be an attack. It
+   * deliberately has no command to paste. The result is empty if no narrow rule could allow any of those shell
+   * commands.
    */
   adviseOnReview({ denied }: JudgedWorkload): Paragraph[] {
     const own = denied.flatMap(({ exec }) => this.#listShells().get(exec) ?? []);
@@ -83,8 +86,8 @@ export class ReadinessAdvice {
     if (left.every(({ cause, settings }) => cause === 'token' || settings === undefined)) return [];
     const { name, namespace } = this.#policy.metadata;
     const manager = managerOf(this.#policy);
-    // For a cluster policy, `policy allow --from-violations` lists these shell commands without allowing them. For any
-    // other policy it may allow them at once, so suggest a dry run there.
+    // Tell the user how to list the suspicious shell commands. For a cluster policy, `policy allow --from-violations`
+    // only lists them. For any other policy, that command may also allow them, so add `--dry-run`.
     const review =
       manager === undefined
         ? `"policy allow ${name} -n ${namespace} --from-violations --dry-run" lists them. Without --dry-run, that command can allow them at once, so select only the violations that you expect with --id.`
@@ -103,8 +106,9 @@ export class ReadinessAdvice {
   }
 
   /**
-   * Suggests recording the arguments of these execs. The suggested recording is longer in monitor mode, so that it sees
-   * weekly tasks. The workload is still in monitor mode, so the advice is computed as if the policy were too.
+   * Suggests commands that record the arguments of these execs. The workload is still in monitor mode, even if its
+   * policy is not, so the policy is treated as being in monitor mode. That gives a longer recording, which also sees
+   * weekly tasks.
    */
   #adviseOnRecording(execs: readonly AdvisedExec[]): Paragraph[] {
     const monitoring: WorkloadPolicy = { ...this.#policy, spec: { ...this.#policy.spec, mode: 'monitor' } };
@@ -151,7 +155,8 @@ function adviseOnShell(grant: BulkException, step: Advice): Paragraph[] {
     const commands = [settingsCommand(policy, container, settings, scope)];
     return [{ text: 'To allow these shell commands, if intended:', commands }];
   }
-  // Print no command for a shell command that may be an attack, because scripts run the first suggested command.
+  // Suggest nothing that allows a shell command which may be an attack, because a user's script may run the first
+  // suggested command without review.
   const left = findLeft(grant, step);
   const advice = left?.cause === 'token' ? adviseOnToken(grant, left) : undefined;
   return advice === undefined ? [] : [advice];

@@ -27,7 +27,10 @@ import { adviseOnBulkAllow, ReadinessAdvice } from './readiness-advice.ts';
 import { describeStep, type StepContext } from './readiness-steps.ts';
 import { findFirstCommand, findAllowCommand, type TaskContext } from './workload-tasks.ts';
 
-/** The heading for each reason why workloads are not ready. A count such as "3 workloads" completes the sentence. */
+/**
+ * The heading above the workloads that are not ready for protect mode, for each cause. The caller appends a count, as
+ * in "protect mode would deny a file in 3 workloads".
+ */
 const HEADINGS: Readonly<Record<ReadinessCause, string>> = {
   intrusion:
     'a file that the container may have written, or a usual shell command with something added to it, was started. This may be an attack in',
@@ -40,7 +43,9 @@ const HEADINGS: Readonly<Record<ReadinessCause, string>> = {
   tooShort: '--ready-after asks for a longer time in monitor mode than has passed for',
 };
 
-/** A workload and its readiness, together with the policy that its namespace will have after the change. */
+/**
+ * A workload with its readiness for protect mode. `target` has the policy that its namespace will have after `protect`.
+ */
 export interface PreviewedWorkload extends JudgedWorkload {
   readonly target: PreviewTarget;
 }
@@ -65,7 +70,8 @@ export function describeCounts(judged: readonly JudgedWorkload[]): string {
 }
 
 /**
- * Returns the part of the preview that lists the workloads that are not ready, grouped by cause and with advice.
+ * Returns the part of the preview of `protect` that lists the workloads which are not ready for protect mode. They are
+ * grouped by cause, and each group says what the user can do.
  * @param round the workloads that `--ready-after` leaves in monitor mode, or undefined without that option
  */
 export function previewReadiness(
@@ -85,8 +91,9 @@ export function previewReadiness(
     const group = byCause.get(cause);
     if (group === undefined) continue;
     const lines = describeGroup(group, steps, context, printed);
-    // With `--ready-after`, a workload has its own next step, so the general advice for its cause is usually left out.
-    // For a suspected attack or a denied file, that advice is kept, because only it says how to see what was recorded.
+    // Choose the workloads that get the general advice for this cause. Those in `steps` already have their own
+    // suggestion from `--ready-after`, so they are left out. For a suspected attack or a denied file, they stay in,
+    // because only the general advice says how to see what was recorded.
     const advised =
       cause === 'intrusion' || cause === 'file' ? group : group.filter((each) => !steps.has(each));
     const advice = joinEqualParagraphs(
@@ -107,7 +114,10 @@ export function previewReadiness(
   return [...notes, ...describeObservation(ready), ...describePastGaps(ready), ...describeSessions(judged)];
 }
 
-/** Returns the next step for each workload that `--ready-after` leaves in monitor mode. Empty without that option. */
+/**
+ * Returns what the user should do next for each workload that `--ready-after` leaves in monitor mode. The result is
+ * empty if that option was not given.
+ */
 function listSteps(
   unready: readonly PreviewedWorkload[],
   round: PreviewedRound | undefined,
@@ -200,8 +210,9 @@ function adviseOnCredential({ obstacle, denied }: PreviewedWorkload, context: Ta
 }
 
 /**
- * Returns the command that allows, or else explains, the first exec that would be denied in a workload. Computing it is
- * slow, so it is skipped where the common advice on shell commands already covers the workload.
+ * Suggests a command for the first exec that would be denied in a workload. The command allows the exec if possible,
+ * and otherwise shows its details. Finding the command is slow, so this is skipped for a shell command if the preview
+ * already suggests one command for the shells of all workloads.
  */
 function adviseOnRemedy(workload: PreviewedWorkload, context: TaskContext): Paragraph[] {
   const { obstacle, denied, target, records, scopes } = workload;
@@ -221,8 +232,8 @@ function adviseOnRemedy(workload: PreviewedWorkload, context: TaskContext): Para
 }
 
 /**
- * Returns whether a denied shell command of the workload is in an unacknowledged violation. Only for those do
- * `violations` and `policy allow --from-violations` suggest rules.
+ * Returns whether an unacknowledged violation has recorded a shell command of the workload that would be denied. The
+ * commands `violations` and `policy allow --from-violations` suggest no rule for an acknowledged violation.
  */
 function hasActiveCommand({ target, denied }: PreviewedWorkload): boolean {
   const active: readonly object[] = target.policies.flatMap(({ status }) => status?.violations ?? []);

@@ -54,7 +54,8 @@ export interface StepContext {
 }
 
 /**
- * Returns the next step, with its commands, for a workload that stays in monitor mode until it is ready.
+ * Returns what the user should do next for a workload that stays in monitor mode until it is ready, including the
+ * commands to run.
  * @param exceptions the exceptions that keep the workload in monitor mode
  */
 export function describeStep(
@@ -121,8 +122,8 @@ export function describeStep(
     case 'protect': {
       const review =
         step.cause === 'intruder' || step.cause === 'noGrant' ? grants.adviseOnReview(judged) : [];
-      // The message for `noGrant` says that no narrow rule can allow what the workload runs. Omit it if the advice in
-      // `review` shows a way to such a rule.
+      // The sentence for the cause `noGrant` says that no narrow rule can allow what the workload runs. If `review`
+      // tells the user how to get such a rule, that sentence would contradict it, so leave the sentence out.
       const cause = step.cause === 'noGrant' && review.length > 0 ? [] : [PROTECT_CAUSES[step.cause]];
       const cost = describeCost(listDenied(judged, exceptions, context.waiting));
       const sentences = [
@@ -139,8 +140,9 @@ export function describeStep(
 }
 
 /**
- * Adds the next step to the readiness of each workload that `--ready-after` has left in monitor mode. A ready workload
- * that shares an exception for an image with another workload gets the step of that other workload.
+ * Adds a suggestion of what to do next (`step`) to each workload that `--ready-after` has left in monitor mode. A ready
+ * workload can be held in monitor mode by an exception for an image that another workload also uses. It then gets the
+ * suggestion for that other workload.
  */
 export function withSteps(facts: AllowFacts, verdicts: readonly NamedReadiness[]): NamedReadiness[] {
   const steps = new Map<NamedReadiness, ListedStep>();
@@ -161,9 +163,9 @@ export function withSteps(facts: AllowFacts, verdicts: readonly NamedReadiness[]
   return verdicts.map((each) => {
     let step = steps.get(each);
     if (step !== undefined && each.judged.verdict === 'ready') {
-      // This workload is ready, but it may share an exception for an image with another workload (`held`), which keeps
-      // both in monitor mode. Show the other workload's step in that case. Do so even if this workload's own step is to
-      // wait for a date, because the date would be wrong while the other workload is not ready.
+      // This workload is ready, but an exception for its image may keep it in monitor mode for the sake of another
+      // workload (`held`). In that case, show what to do for the other workload. Do so even if this workload would only
+      // have to wait until some date, because it cannot be protected on that date unless the other workload is ready.
       const isDue = step.kind === 'round';
       const held = holders.find(
         ([{ judged }]) =>
@@ -200,7 +202,8 @@ function isAcknowledged({ records, denied, sessions }: JudgedWorkload, { status 
 
 /**
  * Returns the recorded execs that would be denied if the exceptions in `ended` were removed. An exception for an image
- * may cover other workloads too. Their execs are then included, unless another exception keeps them in monitor mode.
+ * can also keep other workloads in monitor mode. The result includes the execs of those workloads, unless they have a
+ * further exception that keeps them in monitor mode.
  */
 function listDenied(
   judged: JudgedWorkload,

@@ -104,8 +104,9 @@ async function readCauses(client: ApiClient, targets: readonly PreviewTarget[]) 
 }
 
 /**
- * Yields a `--workload` or `--image` option for each container of the pod that the policy would refuse as uncheckable.
- * With that option, `policy monitor` lets the container start, in this pod and in those that replace it.
+ * Finds the containers of a pod that would not start in protect mode, because no agent can check them. For each one,
+ * yields a `--workload` or `--image` option. Passing that option to `policy monitor` lets the container start, also in
+ * later pods of the workload.
  */
 function* listRefusedScopes(
   pod: Pod,

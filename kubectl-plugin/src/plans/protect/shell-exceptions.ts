@@ -47,9 +47,12 @@ import { rulesFor } from '../../views/advice/violation-remedies.ts';
 const PLACE = 'preview of --restrict';
 
 export interface SuggestionRequest {
-  /** The namespaces, each with the policy that will deny shells there. Suggested commands use that policy's name. */
+  /**
+   * The namespaces to check, each with the policy that will deny shells there. The commands that the plugin suggests
+   * refer to that policy by its name.
+   */
   readonly targets: readonly PreviewTarget[];
-  /** Whether the user has accepted the exceptions in advance, with `--allow-learned`. */
+  /** Whether the user gave `--allow-learned`, which accepts the suggested exceptions without a question. */
   readonly isAccepted: boolean;
 }
 
@@ -57,9 +60,15 @@ export interface SuggestionRequest {
 type Evidence = ShellStart & AdvisedExec;
 
 interface PlacedOffer extends ShellSuggestion {
-  /** The risks to show if `exception` lets the application run any shell command. Otherwise the list is empty. */
+  /**
+   * Warnings for the user if `exception` lets the application run any shell command. For a narrower exception, the list
+   * is empty.
+   */
   readonly costs: readonly string[];
-  /** The exception that is written if the user accepts. Undefined if the user can only add it by a printed command. */
+  /**
+   * The exception to write if the user accepts this suggestion. It is undefined if the plugin writes nothing by itself,
+   * and only prints a command that the user can run.
+   */
   readonly exception: PolicyException | undefined;
 }
 
@@ -175,8 +184,9 @@ function findReported(target: PreviewTarget): Evidence[] {
 }
 
 /**
- * Turns the shells that applications started in a namespace into suggested exceptions. Workloads with the same sidecar
- * share one exception. Existing temporary exceptions are ignored, because the shells are still needed after they end.
+ * Suggests exceptions for the shells that applications have started in a namespace. Workloads with the same sidecar
+ * share one exception. A shell that a temporary exception allows gets a suggestion too, because the application still
+ * needs the shell after that exception has ended.
  */
 function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Evidence[]): PlacedOffer[] {
   const future = { metadata: policy.metadata, spec: policy.spec };
@@ -201,8 +211,8 @@ function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Eviden
 }
 
 /**
- * Returns the `reason` for an exception, which says who started the shell. Tenants choose the paths of the callers, so
- * several callers are counted instead of listed.
+ * Returns the `reason` for an exception, such as "/usr/bin/node was seen to start a shell". Several callers are only
+ * counted, as in "3 programs were seen ...", because their paths are text that a tenant chooses.
  */
 function describeCallers(steps: readonly Advice[]): string {
   const callers = [...new Set(steps.map(({ exec }) => exec.caller ?? 'a program'))];
@@ -215,8 +225,8 @@ function mayFitListedTexts({ kind, lastResort }: ShellSuggestion['entries'][numb
 }
 
 /**
- * Removes duplicates where both learning and a violation have recorded the same start of a shell. The record from
- * learning is kept, unless the shell command is known and the violations have the higher count.
+ * Removes duplicates where both learning and a violation have recorded the same exec of a shell. Normally the record
+ * from learning is kept. The violations are kept instead if they include the shell command and count more execs.
  */
 function withoutDoubles(evidence: readonly Evidence[]): Evidence[] {
   const keyOf = (each: Evidence) =>

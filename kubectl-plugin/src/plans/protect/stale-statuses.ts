@@ -1,6 +1,7 @@
-// Makes `protect --ready-after` wait until the status of each policy reflects the policy's last edit. Only the run that
-// switches a policy to protect mode can keep a workload in monitor mode, so that run must not miss one. If an edit has
-// just removed a permission of a Job that has finished, only an up-to-date status shows that Job.
+// Makes `protect --ready-after` wait until the status of each policy reflects the policy's last edit. For example, an
+// edit may have just disallowed a program that a finished Job needs, and an outdated status would not show that Job.
+// The Job would then go to protect mode too early, and later runs of the command never return a workload to monitor
+// mode.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { poll } from '../../base/poll.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -18,8 +19,9 @@ interface FreshDraft extends Pick<Plan, 'refusal'> {
 }
 
 /**
- * Repeats `readDraft` until the status of each policy reflects its last edit, as `--ready-after` requires. If a status
- * is still outdated at the timeout, the result has a warning and a `refusal` that fails the command.
+ * Calls `readDraft` again and again until the status of each policy reflects the policy's last edit, which
+ * `--ready-after` needs. If a status is still outdated at the timeout, the result has a warning, and a plan (`refusal`)
+ * that makes the command fail.
  */
 export async function readFreshDraft(readDraft: () => Promise<ProtectionDraft>): Promise<FreshDraft> {
   const current = await poll(STATUS_TIMEOUT_MS, async () => {

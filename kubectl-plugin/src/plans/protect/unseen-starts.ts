@@ -50,8 +50,9 @@ export function previewRestarts(workloads: readonly CheckedWorkload[]): readonly
 }
 
 /**
- * Warns of the workloads that write to a persistent volume, and have not been seen to initialize an empty one. A
- * workload counts as seen if all claims of one of its pods were created after the rules took effect.
+ * Warns of the workloads that write to a persistent volume, but have not started with an empty volume under the present
+ * rules. Such a start may need other programs. A workload gets no warning if one of its pods has only claims that were
+ * created after the rules took effect.
  */
 export async function previewFirstStarts(
   client: ApiClient,

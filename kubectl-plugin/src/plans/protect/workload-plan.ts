@@ -56,14 +56,14 @@ export const RESULTS = { monitor: 'monitored', protect: 'in protect mode' } as c
 const PARALLEL_MODE_CHANGES = 10;
 const NEVER_RAN = 'no pod has run under the policy yet';
 
-/** A workload that the command may change, with further facts from its namespace. */
+/** A workload that `protect workloads` or `unprotect workloads` may change. */
 export interface Candidate extends WorkloadDetails {
   readonly isTerminating: boolean;
   /** Whether the workload has pods now, or owns a Job that ran under the workload's policy. */
   readonly hasRun: boolean;
 }
 
-/** A workload and the step that was chosen for it. It is one line in the table of the preview. */
+/** A workload, and what the command will do with it (`step`). The preview shows each of these as one table row. */
 interface Entry<Kind = AutomaticStep> {
   readonly workload: Candidate;
   readonly step: Kind;
@@ -122,8 +122,8 @@ export async function listCandidates(
 }
 
 /**
- * Returns a plan with the next step for each workload: towards its own policy in protect mode, or back, as `rollout`
- * decides.
+ * Returns the plan of `protect workloads` or `unprotect workloads`. `rollout.decide` chooses what to do with each
+ * workload, such as promoting its proposal or unbinding it.
  */
 export function planWorkloads(
   connection: Connection,
@@ -215,7 +215,10 @@ function* describeEffects(planned: readonly Entry[], { parallel, restricts }: Ro
     yield `This replaces ${counted(pods, 'pod')}${restarted.length > 1 ? `, ${pace}` : ''}.`;
 }
 
-/** Returns one warning for each distinct risk of the plan, with the workloads that it concerns. */
+/**
+ * Returns the warnings about the planned changes. A warning that applies to several workloads is returned once, and
+ * names those workloads.
+ */
 function describeRisks(planned: readonly Entry[]): readonly string[] {
   const risks = planned.flatMap((entry) => risksOf(entry).map((text) => ({ text, title: titleOf(entry) })));
   return Array.from(
@@ -246,9 +249,9 @@ function risksOf(entry: Entry): readonly string[] {
 }
 
 /**
- * Returns whether the step is to unbind a workload whose selector requires the policy label. Kubernetes will refuse
- * that. The workload is planned anyway, because `unprotect` first switches its policy to monitor mode, and a user needs
- * that switch in an emergency.
+ * Returns whether the plan is to unbind a workload whose selector requires the policy label. Kubernetes will reject the
+ * removal of that label. The workload stays in the plan anyway, because `unprotect` first switches its policy to
+ * monitor mode, which the user may need in an emergency.
  */
 function keepsLabel(entry: Entry): boolean {
   return has(entry, 'unbind') && entry.workload.object?.selectsByPolicy === true;
@@ -271,7 +274,8 @@ function toBatches(connection: Connection, planned: readonly Entry[], rollout: R
     remedy: describeRemedy(entry),
   });
   /**
-   * Creates the final task of each workload, which prints a progress line such as "[2/5] shop deployment/web: bind".
+   * Creates the last task for each of these workloads. When such a task finishes, it prints a progress line such as
+   * "[2/5] shop deployment/web: bind".
    */
   const toLastTasks = (entries: readonly Entry[], stepsOf: StepsOf): Task[] =>
     entries.map((entry) => ({
@@ -287,8 +291,8 @@ function toBatches(connection: Connection, planned: readonly Entry[], rollout: R
     // Change all policies first, so that `unprotect` stops the denials everywhere before it waits for any rollout.
     { parallel: PARALLEL_MODE_CHANGES, tasks: changing.map((entry) => toTask(entry, changePolicy)) },
     { parallel: PARALLEL_MODE_CHANGES, tasks: toLastTasks(onlyChanging, awaitNodes) },
-    // Wait for the rollouts of an earlier run before starting new ones. They count against `--parallel`, and if one has
-    // failed, the command should stop.
+    // An earlier run of the command may have left rollouts unfinished. Wait for those before starting new ones, so that
+    // `--parallel` is not exceeded, and so that the command stops if one of them has failed.
     { parallel: rolling, tasks: toLastTasks(having('wait'), awaitRollout) },
     { parallel: rolling, tasks: toLastTasks(relabelled, rollOut) },
     // Unbinding a workload whose selector requires the policy label will fail, and a failure ends the command. So these
@@ -318,8 +322,9 @@ async function roll(connection: Connection, entry: Entry, rollout: Rollout): Pro
   // Wait until the nodes have loaded the policy before binding. A node refuses to start the containers of a policy that
   // it cannot load.
   if (has(entry, 'bind')) result.push(...awaitNodes(connection, entry));
-  // In a dry run, the promotion creates no policy, so the patch that binds the workload is normally not sent. For a
-  // workload that is deployed from git it is sent anyway, because that prints the change to make in git.
+  // A dry run creates no policy, so it normally skips the patch that binds the workload to the new policy
+  // (`isDependent`). If the workload is deployed from git, the dry run still sends the patch, because doing so prints
+  // what the user must change in git.
   const isDependent = has(entry, 'promote') && object?.tool === undefined && !previewsBindings;
   return [...result, { write, isDependent }, ...awaitRollout(connection, entry)];
 }
@@ -340,7 +345,10 @@ function changePolicy(connection: Connection, entry: Entry): readonly PlanStep[]
   return [{ write: async () => await policy.update(changeMode) }];
 }
 
-/** Returns the change of mode that a workload's step makes to its policy. A step that only restricts keeps the mode. */
+/**
+ * Returns the edit that sets the mode of the workload's policy: protect mode for the action `protect`, and monitor mode
+ * for `monitor` and `bind`. For other actions, the edit changes nothing.
+ */
 function toModeOf(entry: Entry): Change {
   if (has(entry, 'protect')) return toMode('protect');
   return has(entry, 'monitor', 'bind') ? toMode('monitor') : () => undefined;
@@ -387,7 +395,10 @@ function describeRemedy(entry: Entry): string {
   return `${remedy}. To unbind the workload instead: ${pluginPrefix()} unprotect ${operandOf(workload)} -n ${workload.namespace}`;
 }
 
-/** Returns the value that the policy label of the pod template should have after the step, or undefined for none. */
+/**
+ * Returns the value that the policy label in the workload's pod template should have after the command. Returns
+ * undefined if there should be no such label.
+ */
 function wantedLabel(entry: Entry): string | undefined {
   if (has(entry, 'bind')) return entry.step.policy;
   if (has(entry, 'unbind')) return undefined;

@@ -35,23 +35,27 @@ export interface AutomaticStep {
   readonly policy: string;
   /** Short phrases that the user should read before confirming. They fill the table's column LOOK AT. */
   readonly remarks: readonly string[];
-  /** Longer warnings about the step, which are printed as whole sentences below the table. */
+  /** Warnings about what the command will do to this workload. They are printed below the table of the preview. */
   readonly warnings: readonly string[];
 }
 
 export interface ManualStep {
   readonly kind: 'manual';
   readonly reason: string;
-  /** The arguments of a plugin command that the user can run instead. Empty if no command helps. */
+  /** The arguments of a plugin command to suggest to the user for this workload. It is empty if no command helps. */
   readonly command: readonly string[];
-  /** Set if the only obstacle found is incomplete learning, which `--ignore-gaps` overrides. */
+  /**
+   * Set if the workload was skipped only because its learning is incomplete. With `--ignore-gaps`, it would be
+   * promoted.
+   */
   readonly hasGaps?: true;
 }
 
 const FOREIGN_POLICY = 'the pod template names a policy that was not made for this workload';
 
 /**
- * The next step for a workload: one that the plugin takes, one that the user must take, or undefined if none is left.
+ * What to do next with a workload: something that the plugin does itself (`AutomaticStep`), or something that the user
+ * must do (`ManualStep`). It is undefined if nothing is left to do.
  */
 export type WorkloadStep = AutomaticStep | ManualStep | undefined;
 
@@ -68,8 +72,8 @@ export function isSelected({ object }: WorkloadDetails, selector: LabelSelector 
 }
 
 /**
- * Returns what `protect --mode MODE` does next with a workload. Only a workload that its own policy already monitors is
- * switched to protect mode.
+ * Decides what `protect --mode MODE` does next with a workload, such as promoting its proposal or binding it. A
+ * workload is switched to protect mode only if it already runs under its own policy in monitor mode.
  */
 export function findStep(
   workload: WorkloadDetails,
@@ -106,8 +110,8 @@ function findModeStep(workload: WorkloadDetails, mode: PolicyMode, options: Step
 }
 
 /**
- * Returns the command to suggest instead of `protect` if the step would bind a workload that is deployed from git. The
- * label must then be added in git. Returns undefined for any other workload or step.
+ * Returns the command to suggest instead of `protect` for a workload that is deployed from git and has yet to be bound.
+ * The user must add the policy label of such a workload in git. Returns undefined for any other workload.
  */
 export function findGitCommand(
   workload: WorkloadDetails,
@@ -129,9 +133,8 @@ export function findBinding({ row, object, intended }: WorkloadDetails): Binding
 }
 
 /**
- * Returns the command that shows why a workload's policy is not enforced, which is usually `status --pods`. It is
- * `doctor` if the policy is missing and the workload has no pods, because `status --pods` would then not show the
- * workload.
+ * Returns the command that shows why a workload's policy is not enforced. That is usually `status --pods`, which cannot
+ * show a workload without pods. So if the policy is missing and the workload has no pods, the command is `doctor`.
  */
 export function findCauseCommand({ row, missingPolicy }: WorkloadDetails): readonly string[] {
   return missingPolicy !== undefined && row.pods === 0
@@ -156,8 +159,9 @@ export function podSpecOf({ object, pods }: WorkloadDetails): Pod['spec'] {
 }
 
 /**
- * Extends a step by the action `restrict`, which adds rules on callers and arguments to an existing policy. Returns a
- * step for the user instead if those rules cannot be derived, or if other workloads share the policy.
+ * Implements `--restrict` for an existing policy, by adding the action `restrict` to what is planned for the workload
+ * (`step`). If the rules on callers and arguments cannot be derived, or if other workloads share the policy, nothing is
+ * planned. The result then gives the reason, and a command for the user.
  */
 function withRestriction(
   workload: WorkloadDetails,
@@ -167,7 +171,8 @@ function withRestriction(
   const { name, namespace } = policy.metadata;
   const restriction = restrictPolicy(policy, podSpecOf(workload));
   if (restriction.kind === 'present') return step;
-  // If the policy cannot be restricted, suggest `shells: Deny`. It needs no learned callers, and keeps the allow-list.
+  // This command is suggested where `--restrict` cannot be applied. `shells: Deny` works even if learning has recorded
+  // no callers, and it leaves the allow-list as it is.
   const denyShells = ['policy', 'set', name, restriction.container, 'shells=Deny', '-n', namespace];
   if (restriction.kind === 'impossible') return manual(restriction.reason, denyShells);
   if (workload.ownUsers.length > 1) return manual(describeSharing(workload), denyShells);
@@ -181,8 +186,8 @@ function withRestriction(
 }
 
 /**
- * Returns what `unprotect` does with a workload: it switches the policy to monitor mode, and unbinds unless `mode` is
- * set.
+ * Decides what `unprotect` does with a workload. It switches the workload's policy to monitor mode, and then unbinds
+ * the workload. With `--mode monitor`, the workload stays bound.
  */
 export function findStepBack(workload: WorkloadDetails, mode: 'monitor' | undefined): WorkloadStep {
   const { row, object, own } = workload;
@@ -207,8 +212,8 @@ function findUnbindStep(workload: WorkloadDetails, own: WorkloadPolicy): Workloa
       'the plugin cannot change the template from which these pods get the policy label',
       monitorCommand,
     );
-  // The workload is bound to a policy that was not made for it. `protect` could not restore that binding later, so the
-  // user has to unbind explicitly.
+  // The workload is bound to a policy (`own`) other than the one that was made for it (`intended`). `protect` could not
+  // restore that binding later, so do not remove it here, and suggest the command `unbind` instead.
   if (own !== intended) return manual(FOREIGN_POLICY, commandFor(row, 'unbind'));
   if (workload.ownUsers.length > 1) return manual(describeSharing(workload), commandFor(row, 'unbind'));
 
@@ -249,8 +254,9 @@ function findMonitorStep(workload: WorkloadDetails, options: StepOptions): Workl
       : 'the pod template names a policy of the whole namespace';
     return manual(reason, isMissing ? findCauseCommand(workload) : []);
   }
-  // If the pod template has no policy label, `own` is the policy that the running pods name. Either `autoBind` gave
-  // them the label, or the workload was just unbound and they are about to be replaced.
+  // `own` is the policy to which the workload is bound. If the pod template has no policy label, only the running pods
+  // name that policy. Either the policy has `autoBind`, which labels new pods automatically, or the workload was just
+  // unbound and those pods are about to be replaced.
   const isBeingUnbound = object !== undefined && label === undefined && own === intended;
   if (own !== undefined && (!isBeingUnbound || own.spec.binding.autoBind))
     return findRolloutStep(workload, own);

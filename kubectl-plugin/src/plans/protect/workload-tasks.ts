@@ -42,14 +42,20 @@ export interface TaskContext {
   readonly areProposalsHidden?: boolean;
   /** Whether the cluster supports the setting `initFiles`, so that the preview may suggest it. */
   readonly offersInitFiles: boolean;
-  /** Whether another part of the preview already suggests exceptions for shells, so that they are left out here. */
+  /**
+   * Whether another part of the preview already suggests exceptions for shells. If so, the warnings for each workload
+   * leave those shells out.
+   */
   readonly offersShells: boolean;
 }
 
 type TaskAdvice = Paragraph & { readonly showsEvidence?: true };
 type ClusterSupport = Pick<TaskContext, 'offersInitFiles'>;
 
-/** Returns one warning for each workload that runs files which the policy does not allow, with advice for each file. */
+/**
+ * Returns one warning for each workload that runs files which the policy does not allow. The warning lists those files,
+ * and says what the user can do about each one.
+ */
 export function previewTasks(targets: readonly PreviewTarget[], context: TaskContext): Warning[] {
   const warnings: Warning[] = [];
   for (const target of targets) {
@@ -93,8 +99,8 @@ export function findFirstCommand(finding: Finding, target: PreviewTarget, contex
 }
 
 /**
- * Returns the advice with a command that allows an exec or starts recording its arguments. Returns undefined if there
- * is no advice, or if its command would only show what was recorded.
+ * Returns a suggested command that allows an exec or starts recording its arguments, with a sentence that introduces
+ * it. Returns undefined if there is no such command.
  */
 export function findAllowCommand(
   finding: Finding,
@@ -120,13 +126,19 @@ function findFirstAdvice(
   return advice.find(({ commands = [] }) => commands.length > 0);
 }
 
-/** Returns the policy without its temporary exceptions, so the preview still lists what is allowed only for a time. */
+/**
+ * Returns the policy without its temporary exceptions. The preview checks against this policy, so that it also warns of
+ * programs that will be denied once those exceptions have ended.
+ */
 function withLastingExceptions(policy: WorkloadPolicy): WorkloadPolicy {
   const exceptions = (policy.spec.exceptions ?? []).filter(({ until }) => until === undefined);
   return { ...policy, spec: { ...policy.spec, exceptions } };
 }
 
-/** Formats the files of one workload with their advice. Files with the same advice are listed together above it. */
+/**
+ * Lists the files that a workload runs and its policy does not allow, each followed by what the user can do. If that
+ * text is the same for several files, it is printed once below them.
+ */
 function formatTasks(tasks: readonly { finding: Finding; advice: readonly Paragraph[] }[]): Line[] {
   const groups = Map.groupBy(tasks, ({ advice }) => JSON.stringify(advice));
   return [...groups.values()].flatMap((equal) => [
@@ -182,8 +194,8 @@ function adviseOn(
     return adviseNow(policy, neighbours, [asked]).flatMap((step) => describeAdvice(finding, step));
   }
 
-  // The branch above did not suggest `initFiles: Allow`. Drop the assumption that an init container wrote the file, so
-  // that the advice does not suggest that setting either.
+  // At this point, `initFiles: Allow` is not to be suggested for the file. `adviseNow` would suggest it for an exec
+  // that is marked as written by an init container, so remove that mark (`initFile`).
   const { initFile: _assumed, ...plain } = exec;
   const steps = adviseNow(policy, neighbours, [{ ...plain, isInSpec: true }]);
   const cause =
@@ -212,8 +224,8 @@ function describeFilling(filling: InitFilling | undefined): string {
 }
 
 /**
- * Returns the advice for a file that a violation or learning has recorded. If the preview may not suggest a rule for
- * the file, the advice has a command that shows what was recorded instead.
+ * Says how to allow a file that a violation or learning has recorded. If there is no rule that the preview of `protect`
+ * may suggest for the file, the result has a command that shows what was recorded about it.
  */
 function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
   const { suspicion, policy } = step;
@@ -223,7 +235,8 @@ function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
   if (listPrinted(step.options, 'preview').length > 0)
     return [...signs, ...adviseOnNeed([step], 'preview', listAllowCommands([step], 'preview'))];
   if (finding.source === 'learning') {
-    // The command `explain` knows a file only from its violations, so point to `proposal review` for a learned file.
+    // Only learning has seen this file. `explain` needs a violation to say anything about it, so suggest
+    // `proposal review`.
     const text =
       'No rule can be suggested yet, because the program was only seen during learning. Let the workload start the program in monitor mode, and then run "protect" with --dry-run again to get a suggested rule. To see what was learned:';
     return [

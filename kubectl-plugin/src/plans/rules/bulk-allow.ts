@@ -79,9 +79,9 @@ export async function planBulkAllow(
       facts.policies.filter(isCopy).flatMap((policy) => listBulkExceptions(facts, policy, room)),
     );
   let all = listAll({});
-  // A placeholder does not match a value that begins with a sign such as `-`, so a shell command with a credential gets
-  // extra rules for that case. Leave those rules out if they would bring the cluster policy too close to its size
-  // limits, which the exceptions of all namespaces share.
+  // A placeholder does not match a value that begins with a sign such as `-`, but a credential can begin that way. So a
+  // shell command with a credential is normally listed in further variants that cover such values. Omit those variants
+  // if the cluster policy would get too close to its size limits, which all namespaces share.
   if (!hasRoomForSignedEntries(source.spec, source.spec.trial ?? {}, { exceptions: all.map(toException) }))
     all = listAll({ omitsSignedEntries: true });
   const grants = all.filter(({ entries }) => entries.length > 0);

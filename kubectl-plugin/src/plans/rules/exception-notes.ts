@@ -87,7 +87,8 @@ async function fitsTemplate(
 }
 
 /**
- * Suggests `--image` instead of `--workload` where that fits better, for example if the workload's name will change.
+ * Suggests that an exception name the image (`--image`) instead of the workload (`--workload`), if there is a reason
+ * for that. For example, an exception for a workload stops matching when the workload's name changes.
  */
 async function offerImage(
   client: ApiClient,
@@ -108,13 +109,16 @@ async function offerImage(
 export interface ChangedPolicy {
   /** The WorkloadPolicy as the nodes will load it. For a cluster policy, this is its copy in one namespace. */
   readonly policy: WorkloadPolicy;
-  /** The exceptions that the command is able to edit. An exception without a namespace applies in all namespaces. */
+  /**
+   * The stored exceptions of the policy, or of its cluster policy. An exception without a namespace applies in all
+   * namespaces.
+   */
   readonly exceptions: readonly PolicyException[];
 }
 
 /**
- * Returns those of an exception's settings that its containers have at the time `atMs`, from any source. For example, a
- * path is returned although the exception has ended, if the policy's own rules or another exception allow that path.
+ * Returns the paths and other rules of `exception` that apply to its containers at the time `atMs`, wherever they come
+ * from. For example, a path is returned even after `exception` has ended, if another exception allows it too.
  */
 export function settingsInForce(
   { policy }: ChangedPolicy,
@@ -126,7 +130,7 @@ export function settingsInForce(
   return splitSettings(settingsIn(exception), resolveRules(policy.spec, subject, atMs).executables).common;
 }
 
-/** Describes a further exception that contains some of the settings that the user wants to end or remove. */
+/** Describes a second exception that also contains a path or another rule which the user wants to remove. */
 export interface OtherException {
   readonly text: string;
   /** The command that removes those settings from the further exception. */
@@ -134,8 +138,8 @@ export interface OtherException {
 }
 
 /**
- * Finds the exceptions that share a setting with `wanted` and may cover one of the same containers. Exceptions that
- * have ended by the time `atMs` are skipped.
+ * Finds the exceptions that contain one of the same paths or other rules as `wanted`, and that may apply to one of the
+ * same containers. Exceptions that have ended by the time `atMs` are skipped.
  */
 export function findOtherExceptions(
   changed: ChangedPolicy,

@@ -49,8 +49,8 @@ export function findLostCopies(
 }
 
 /**
- * Picks the violations that may be evidence of an attack from those that a change will delete. A violation is left out
- * if the new spec `next` allows it only by listing its shell command.
+ * Returns those of the violations about to be deleted (`lost`) that may be evidence of an attack. If the new spec
+ * `next` allows a shell only because it lists that shell's recorded command, the violation is not returned.
  */
 export function findEvidence(lost: readonly LostViolation[], next: WorkloadPolicySpec): LostViolation[] {
   const isListedText = ({ record: { arguments: text, ...withoutText } }: LostViolation) =>

@@ -67,15 +67,18 @@ export interface ViolationChoice {
   readonly place: Outlet;
   readonly image?: string | undefined;
   readonly workload?: WorkloadReference | undefined;
-  /** The workload or image that the new exceptions cover. By default, each gets the narrowest scope that fits. */
+  /**
+   * The workload or image that the new exceptions cover. If it is undefined, the plugin chooses the workload or image
+   * of each violation.
+   */
   readonly scope?: NarrowScope | undefined;
   /** Returns whether the user has given an option that permits a riskier rule, such as `--allow-drift`. */
   readonly consents: (option: string) => boolean;
 }
 
 /**
- * Returns the function that computes the changes of `policy allow --from-violations`: the narrowest rules that allow
- * the selected violations.
+ * Returns the function that computes which rules `policy allow --from-violations` adds to a policy. These are the
+ * narrowest rules that allow the violations which the user has selected.
  */
 export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] {
   return async (context) => {
@@ -133,10 +136,10 @@ function createChoiceFilter(
     (paths.length === 0 || targets.includes(record.executablePath));
 }
 
-/** The changes that allow the selected violations of one policy, and the messages about them. */
+/** The edits of one policy's rules that allow the violations which the user has selected, and the messages to print. */
 interface Resolution {
   readonly changes: readonly RuleChange[];
-  /** One message for each violation that the changes do not allow, which gives the reason. */
+  /** One message for each selected violation that is still not allowed after `changes`. The message says why. */
   readonly unresolved: readonly (string | Sentence)[];
   readonly hints: readonly string[];
   readonly notes: readonly Note[];
@@ -175,7 +178,10 @@ async function resolveViolations(
   };
 }
 
-/** What the command does about one violation: either the change that it applies, or the reason why it applies none. */
+/**
+ * What `policy allow --from-violations` does about one violation. `applied` is the rule that it adds. If it adds none,
+ * `obstacle` says why.
+ */
 type Outcome = { readonly step: StoredAdvice } & (
   | { readonly applied: Option; readonly obstacle?: never }
   | { readonly applied?: never; readonly obstacle: Sentence }
@@ -189,7 +195,8 @@ function toOutcome(step: StoredAdvice, choice: ViolationChoice): Outcome {
 }
 
 /**
- * Returns a sentence for each violation that is not resolved, naming its file and the reason. Duplicates are removed.
+ * Returns a sentence for each violation that the command does not allow. The sentence names the file and the reason.
+ * Equal sentences are returned once.
  */
 function listObstacles(outcomes: readonly Outcome[]): Sentence[] {
   const sentences = outcomes.flatMap(({ step, obstacle }) =>
@@ -208,7 +215,10 @@ function nameFile({ exec }: StoredAdvice): string {
   return `${exec.containerName}: ${exec.executablePath || 'further violations'}`;
 }
 
-/** Returns advice on the further changes that could help with these violations, but that the command did not make. */
+/**
+ * Returns notes on what else the user could do about these violations after `policy allow --from-violations`. Examples
+ * are recording their arguments, or limiting an allowed shell to its recorded commands.
+ */
 function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationChoice): Note[] {
   const remaining = outcomes.flatMap(({ step, applied }) => {
     if (applied === undefined) return step;
@@ -240,8 +250,8 @@ function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationCho
 }
 
 /**
- * Explains why the command has no change that it may apply for a violation. The caller puts the container and the path
- * in front of the text.
+ * Explains why `policy allow --from-violations` has found no rule that it may add for a violation. The text is the end
+ * of a sentence, which the caller starts with the container and the path.
  */
 function describeMissingOption(step: StoredAdvice, place: Outlet): Sentence {
   const { exec, suspicion, cause = NO_RULE, entry } = step;
@@ -258,8 +268,9 @@ function describeMissingOption(step: StoredAdvice, place: Outlet): Sentence {
 }
 
 /**
- * Returns why a change that would allow the violation is not applied, for example because `--allow-drift` is missing.
- * The caller puts the container and the path in front of the text.
+ * Explains why the command does not add the rule (`option`) that would allow a violation, for example because
+ * `--allow-drift` is missing. Returns undefined if the rule can be added. The text is the end of a sentence, which the
+ * caller starts with the container and the path.
  */
 function findObstacle(
   { policy, exec, cause = NO_RULE }: StoredAdvice,
@@ -325,8 +336,9 @@ function describeImageScopes(
 }
 
 /**
- * Returns the `request` function for a `policy allow` in which the user names the paths or settings. Besides the change
- * itself, that function returns a check that fails if the added paths would allow nothing.
+ * Handles a `policy allow` in which the user names what to allow. The returned function yields `change` as it is,
+ * together with a check (`review`) of the edited policy. That check fails if none of the added paths would allow its
+ * file.
  */
 export function requestAddition(change: RuleChange): RuleUpdate['request'] {
   return async (context) => {
@@ -340,14 +352,14 @@ export function requestAddition(change: RuleChange): RuleUpdate['request'] {
 }
 
 /**
- * Returns a `request` function that passes the given changes on unaltered. `policy deny` only removes a path from the
- * allow-list. If the path was not allowed before, or another rule still allows it afterwards, the function suggests
- * adding the path to the list `denied`.
+ * Returns a function that hands `changes` to the policy update as they are, and adds a hint for `policy deny`. That
+ * command only removes a path from the allow-list. If the path was not allowed before, or if another rule still allows
+ * it, the hint suggests adding the path to the list `denied`.
  */
 export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['request'] {
   /**
-   * Suggests adding the paths of `policy deny` to the list `denied`. If `runs` is true, it covers the paths that
-   * `policy` allows, and otherwise those that `policy` does not allow.
+   * Suggests a command that adds paths which the user gave to `policy deny` to the list `denied`. If `runs` is true,
+   * the command has the paths that `policy` allows. If `runs` is false, it has the other paths.
    */
   const advise = (policy: WorkloadPolicy, runs: boolean) =>
     changes.flatMap(({ verb, container, scope, settings: { allowed = [] } }) => {
@@ -415,8 +427,8 @@ function reviewAllowed(
 }
 
 /**
- * Returns whether a change of the rules for `container` would apply to the file of a violation. That is so if the
- * violation is from that container, or if `container` is `*` and the violation's container uses the default rules.
+ * Returns whether editing the rules for `container` would affect the file of a violation. That is so if the violation
+ * happened in that container. The name `*` stands for `defaultRules`, and so matches each container that uses them.
  */
 function isOfOwnFile(
   { containerName, reason }: ViolationRecord,
@@ -492,8 +504,8 @@ function whyRestricted(
 }
 
 /**
- * Explains why these execs still violate the changed policy `after`. Returns undefined if that policy allows at least
- * one of them, or if `execs` is empty.
+ * Explains why adding their path to the allow-list has not allowed these execs. `after` is the policy with the path
+ * added. Returns undefined if `after` allows at least one of the execs, or if `execs` is empty.
  */
 function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]): Futility | undefined {
   const steps = adviseNow(after, [after], execs);

@@ -36,7 +36,9 @@ const SHELL_CALLS = [
   ['/bin/sh', '-c'],
 ];
 
-/** One container, with the rules that it has now and those that it will have after the rollback to `version`. */
+/**
+ * One container, with its present rules (`before`) and its rules after a rollback to the release `version` (`after`).
+ */
 interface Outlook {
   readonly checked: CheckedContainer;
   readonly version: string;
@@ -45,10 +47,10 @@ interface Outlook {
 }
 
 /**
- * Returns a warning for each container that will be in protect mode after a rollback, and will lose something that it
- * may run now. A shell command that the earlier release rejects counts as lost even if it is in the policy's own rules,
- * from which the user has to remove it by hand.
- * @param prunedOf returns a policy as it will be after its unsupported exceptions are removed
+ * Returns a warning for each container in which a rollback to the release `version` will deny something that may run
+ * now. That includes shell commands whose syntax the earlier release rejects. They count even if they are in the
+ * policy's own rules, where the user has to remove them by hand.
+ * @param prunedOf returns a policy without the exceptions that the earlier release does not support
  */
 export function describeDenials(
   containers: Iterable<CheckedContainer>,
@@ -83,7 +85,10 @@ function withoutRefusedEntries(rules: EffectiveRules, version: string): Effectiv
   return { ...rules, executables: { ...executables, allowedShellCommands } };
 }
 
-/** Returns the settings that allow something now, and that are missing after the rollback without a replacement. */
+/**
+ * Returns the paths, shell commands and other rules that allow something now, but that the container loses in the
+ * rollback. A shell command does not count if another rule still allows it afterwards.
+ */
 function findLostRights({ before, after }: Outlook): Settings {
   const { allowedShellCommands: entries = [], ...missing } = findMissing(
     after.executables,
@@ -152,7 +157,10 @@ function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
   return lines;
 }
 
-/** Returns the narrowest settings with which the earlier release allows these shell commands. Empty if it has none. */
+/**
+ * Returns the narrowest rules that allow these shell commands (`entries`) and that the release `version` supports.
+ * `settings` is empty if that release has no such rules.
+ */
 function findShellSubstitute(
   { version, after }: Outlook,
   entries: readonly string[],

@@ -161,15 +161,15 @@ function findRemoved(object: KubeObject, version: string, fields: readonly NewFi
   const unreadable = all.filter((each, index) =>
     isTemporary(each) ? lacksTemporaryExceptions(version) : places.has(index),
   );
-  // An exception can restrict what another exception allows. If the restricting one is removed, the other would allow
-  // more than it does now, so remove both.
+  // One exception can restrict what a second exception allows. If the rollback removed only the first, the second would
+  // allow more than it does now. So remove the second exception too.
   const limits = unreadable.filter((each) => !isTemporary(each));
   return all.filter((each) => unreadable.includes(each) || limits.some((limit) => narrows(limit, each)));
 }
 
 /**
- * Finds the settings that the release `version` rejects in the exceptions that are not `removed`. Returns each such
- * exception with only its rejected settings.
+ * Finds the exceptions that contain something which the release `version` rejects: `initFiles`, or certain shell
+ * commands. Each is returned with only those rejected parts. The exceptions in `removed` are skipped.
  */
 function findRefused(
   object: KubeObject,
@@ -212,7 +212,10 @@ function strictValue(name: (typeof SWITCH_NAMES)[number]): string {
   return effect === 'restricts' ? on : off;
 }
 
-/** Returns whether the exception `limit` may take back part of what the exception `grant` allows to some container. */
+/**
+ * Returns whether the exception `limit` may restrict the exception `grant` for some container. For example, `grant`
+ * sets monitor mode for a namespace, and `limit` sets protect mode for one of its workloads.
+ */
 function narrows(limit: PolicyException, grant: PolicyException): boolean {
   const differs = (field: 'namespace' | 'container') =>
     limit[field] !== undefined && grant[field] !== undefined && limit[field] !== grant[field];

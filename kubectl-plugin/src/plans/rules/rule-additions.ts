@@ -1,6 +1,6 @@
-// Writes new rules into a policy. The next `kubectl apply` or GitOps sync may remove the exceptions that were added
-// with those rules, and the rules alone would then deny what the workloads need. So the rules are written in such a way
-// that the sync removes them too. `cluster/applied-fields.ts` explains how that works.
+// Writes stricter rules into a policy, together with the exceptions that workloads need under them. The next
+// `kubectl apply` or GitOps sync may remove those exceptions. If the stricter rules stayed, they would break the
+// workloads, so they are written such that the sync removes them too. `cluster/applied-fields.ts` explains how.
 import { isDeepStrictEqual } from 'node:util';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../../base/kube-types.ts';
@@ -19,8 +19,9 @@ import { withRulesSince } from '../protect/unseen-starts.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
 
 /**
- * Updates a policy, and copies the changed rules into its last-applied-configuration annotation. If a later sync from
- * git removes the new exceptions, the annotation makes it remove the new rules too.
+ * Updates a policy, and copies the changed rules into its last-applied-configuration annotation. A later sync from git
+ * may remove the exceptions that came with these rules. Because of the annotation, that sync also removes the rules,
+ * which would otherwise deny what the workloads need.
  * @param restartsEvidence whether to record that the rules changed now, so the time in monitor mode starts again
  */
 export async function writeRules(
@@ -36,8 +37,9 @@ export async function writeRules(
 }
 
 /**
- * Creates the policy `object`. The rules that options such as `--restrict` have added are also copied into its
- * last-applied-configuration annotation, for the same reason as in {@link writeRules}.
+ * Creates the policy `object`, and copies the rules that options such as `--restrict` added into its
+ * last-applied-configuration annotation. A later `kubectl apply` that removes the exceptions for those rules then
+ * removes the rules too.
  * @param base the same policy without those added rules
  */
 export async function createWithRules(
@@ -67,8 +69,9 @@ export function describeNextApply(
 }
 
 /**
- * Returns a plan that prints the changed policy and fails, if a `helm upgrade` could later keep the new rules or
- * protect mode while it removes the new exceptions. Returns undefined if the change is safe to write.
+ * Guards a policy that Helm manages. A later `helm upgrade` could keep newly added rules or protect mode, but remove
+ * the exceptions that workloads need under them. In that case, returns a plan that only prints the changed policy and
+ * fails. Returns undefined if the policy is safe to write.
  */
 export async function planRefusalForHelm(
   { title }: ObjectHandle,

@@ -25,7 +25,10 @@ export interface RuleSource {
   readonly policy: WorkloadPolicy;
   /** The object to write to: `target` itself, or the cluster policy of which `target` is a copy. */
   readonly handle: ObjectHandle;
-  /** The current content of `handle`. If the user may not read the cluster policy, this is its copy instead. */
+  /**
+   * The policy or cluster policy that `handle` refers to, as it is stored now. If the user may not read the cluster
+   * policy, this is the cluster policy's copy in the namespace.
+   */
   readonly object: KubeObject;
   readonly part: 'enforced' | 'trial';
   readonly holder: ExceptionHolder;
@@ -54,8 +57,8 @@ export async function readRuleSource({ client }: Connection, stored: KubeObject)
 /**
  * Returns the WorkloadPolicy that the nodes will load once `edited` has been written. If `edited` is a cluster policy,
  * the result is one of its copies.
- * @param reach chooses that copy: `namespace` for the copy in the namespace of `policy`, and `all` for the copy in a
- *   namespace that has no exceptions of its own
+ * @param reach chooses the copy. With `namespace`, it is the copy in the namespace of `policy`. With `all`, it is the
+ *   copy that a namespace without exceptions of its own would get.
  */
 export function toChangedPolicy(
   { policy, part }: RuleSource,

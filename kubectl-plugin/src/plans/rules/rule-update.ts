@@ -94,7 +94,10 @@ export interface RuleUpdate {
   /** The verb for the report of a dry run, such as "allow" in "Would allow executables". */
   readonly verb: string;
   readonly addsContainer?: boolean;
-  /** The fields of the exceptions that the update writes. With `until`, every change becomes an exception. */
+  /**
+   * The reason and the times for any exceptions that the update writes. If `until` is set, everything is written as an
+   * exception, because a policy's own rules cannot expire.
+   */
   readonly exception?: Pick<PolicyException, 'reason' | 'since' | 'until'>;
   /** Set by `--for 0`: removes the requested settings from the exceptions instead of adding them. */
   readonly withdraws?: boolean;
@@ -108,7 +111,8 @@ export interface RuleUpdate {
 }
 
 /**
- * The requested changes, sorted by whether they edit the policy's own rules, add exceptions or remove from exceptions.
+ * What the user has asked for, divided into three parts: edits of the policy's own rules, new exceptions, and removals
+ * from existing exceptions.
  */
 interface RuleEdit {
   /** The changes of the policy's own rules. */
@@ -128,7 +132,10 @@ interface RuleEffect {
   /** The policy or cluster policy as it will be written. Undefined if nothing changes. */
   readonly edited: KubeObject | undefined;
   readonly reach: 'namespace' | 'all';
-  /** The policy as if all changes were made in its own rules instead of in exceptions. It is never written. */
+  /**
+   * A version of the policy that is used only for warnings and reports, and is never written. Whatever the command adds
+   * as an exception is in this version's own rules instead.
+   */
   readonly flattened: WorkloadPolicy;
 }
 
@@ -215,8 +222,9 @@ function reviewEffect(
   if (edited === undefined && edit.plain.length === 0)
     refuseFutileWithdrawal(source, after, edit.withdrawals);
   const warnings = [
-    // `review` normally checks `flattened`, the policy with all changes made in its own rules. That policy keeps the
-    // old exceptions, so if settings are removed from exceptions, check the real result `after` instead.
+    // `review` checks the edited policy. It normally gets `flattened`, a version that has the additions in its own
+    // rules but still has the old exceptions. That version would not show a removal from an exception, so pass the real
+    // result (`after`) in that case.
     ...(review?.(edit.withdrawals.length > 0 ? after.policy : flattened) ?? []),
     ...findWarnings(source.policy, flattened, edit.written),
     // The admission webhook also warns of lowered protection, by comparing the policy before and after the write.
@@ -230,7 +238,8 @@ function reviewEffect(
 
 function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: RuleEffect): Wait {
   const { target, handle } = source;
-  // If the user may not read the cluster policy, `source.object` is its copy in the namespace, so wait for the copy.
+  // Normally, watch the object that was written (`handle`). If the user may not read the cluster policy, watch its copy
+  // in the namespace (`target`) instead.
   const awaited = source.object === stored ? target : handle;
   const exceptions = [...edit.granted, ...edit.withdrawals.map(({ wanted }) => wanted)];
   const scopes = edit.plain.length === 0 && exceptions.length > 0 ? exceptions : undefined;
@@ -238,8 +247,9 @@ function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: R
 }
 
 /**
- * Warns of the violations that the update deletes, and of the recorded shell commands that it starts to deny. Allowing
- * a program always deletes its violation, so the warning lists only violations that may be evidence of an attack.
+ * Returns two warnings about an update: which violations it deletes, and which recorded shell commands it starts to
+ * deny. Allowing a program always deletes its violation, so the first warning lists only the violations that may be
+ * evidence of an attack.
  */
 async function warnOfRecords(
   { client }: Connection,
@@ -282,8 +292,9 @@ function toRuleEdit(
 
   const place = isEverywhere ? {} : { namespace: source.target.namespace };
   const grants = changes.filter((each) => isGrant(each, update) && !isPlain(each));
-  // A change needs no exception if the policy's rules already contain it. The exception is still written if it has an
-  // end time, if it applies in all namespaces, or if an existing exception may override those rules.
+  // If the policy's own rules already allow what the user asks for, an exception is normally unnecessary. Write one
+  // anyway if it has an end time, if it applies in all namespaces, or if an existing exception may override those
+  // rules.
   const { changed } = editPolicy(stored, grants);
   const excepted = grants.filter(
     ({ container }) => hasEnd || isEverywhere || changed.has(container) || isOverridden(source, container),
@@ -337,7 +348,8 @@ function toChange({ part, target }: RuleSource, { plain, granted, withdrawals }:
   );
   const editExceptions: ExceptionEdit = (exceptions) => {
     let result = adding(granted)(withdrawing(withdrawals)(exceptions));
-    // When something is added to the rules permanently, remove it from the temporary exceptions of the same scope.
+    // A path or another rule that is now added permanently may already be in a temporary exception for the same
+    // containers. Remove it from that exception.
     for (const { executables = {}, ...scope } of lasting)
       result = withdrawSettings(result, executables, (each) => isTemporary(each) && isSameScope(each, scope));
     return result;
@@ -358,8 +370,8 @@ function withChanges(
   stored: KubeObject,
   changes: readonly RuleChange[],
 ): WorkloadPolicy {
-  // In a cluster policy, an exception for `*` also applies to the containers that have rules of their own, so repeat
-  // the change for each of them.
+  // In a cluster policy, a change for the container name `*` becomes an exception for all containers. That includes the
+  // containers with rules of their own, so apply the change to each of those too.
   const forAll =
     managerOf(policy) === undefined ? [] : changes.filter(({ container }) => container === OTHER_CONTAINERS);
   const spread = forAll.flatMap((each) =>
@@ -372,8 +384,8 @@ function withChanges(
 }
 
 /**
- * Throws a PluginError that explains why a removal from the exceptions has changed nothing. Usually the user named the
- * wrong scope, or wants to deny something that the policy's own rules allow.
+ * Throws a PluginError that explains why the command found nothing to remove from the exceptions. Usually the user
+ * named the wrong workload or namespace, or the program is allowed by the policy's own rules and not by an exception.
  */
 function refuseFutileWithdrawal(
   source: RuleSource,
@@ -403,8 +415,8 @@ function refuseFutileWithdrawal(
 }
 
 /**
- * Warns of the settings that would stay in force after a new temporary exception has ended, because the rules or
- * another exception contain them too. Throws a PluginError if that is true of all settings of all new exceptions.
+ * Warns if the end of a new temporary exception (`--for`) would not end what it allows. That happens if the policy's
+ * own rules or another exception allow the same. Throws a PluginError if nothing at all would end.
  */
 function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): string[] {
   const futile: PluginError[] = [];
@@ -427,7 +439,9 @@ function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): 
   return warnings;
 }
 
-/** Returns a warning for each other exception that still contains the settings that the user is removing. */
+/**
+ * Returns a warning for each further exception that still contains a path or another rule which the user is removing.
+ */
 function describeRemaining(result: ChangedPolicy, { withdrawals }: RuleEdit): Sentence[] {
   return withdrawals
     .flatMap(({ wanted }) => findOtherExceptions(result, wanted, clusterNowMs()))
@@ -440,8 +454,8 @@ function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: rea
 }
 
 /**
- * Returns two reports on the changes of each container. `added` is for a real run, and lists what was added. `result`
- * is for a dry run, and lists the changes with the rules that they would produce.
+ * Returns the lines that report how each container's rules change. A real run prints `added`, which lists what was
+ * added. A dry run prints `result`, which lists each change and the rules that would result from it.
  */
 function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, excepted }: RuleEdit) {
   const rules = allRules(after.spec);
@@ -544,7 +558,10 @@ function* findWarnings(
     yield `a change of '*' does not apply to these containers, because they have their own rules: ${unreached.join(', ')}`;
 }
 
-/** Formats settings as one line: first the allowed paths and patterns, and then the other settings. */
+/**
+ * Formats the rules of a container as one line. The allowed paths and patterns come first, followed by the other
+ * fields, such as `drift: Deny`.
+ */
 function formatEntries(settings: Settings = {}): string {
   const { allowed = [], allowedPatterns = [], foreignRoot, otherMountNamespaces, ...others } = settings;
   const more: [string, unknown][] = Object.entries(others);

@@ -29,13 +29,17 @@ import { type Plan, reporting } from '../plan.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { listCopies } from '../../views/pods/protection-facts.ts';
 
-/** A request to remove settings from the exceptions that have a certain scope, such as a workload. */
+/** A request to remove paths or other rules from certain exceptions, such as the exceptions for one workload. */
 export interface Withdrawal {
-  /** The scope to look in and the settings to remove, in the form of an exception. */
+  /**
+   * The request, in the form of an exception. Its namespace, workload, image and container select the exceptions to
+   * edit, and its `executables` say what to remove from them.
+   */
   readonly wanted: PolicyException;
   /**
-   * Says which exceptions are changed. With `same`, only those with exactly the scope of `wanted`. With `within`, also
-   * narrower ones, such as the exception for one workload when `wanted` names the whole namespace.
+   * Says which exceptions are edited. `same` selects those that name the same namespace, workload, image and container
+   * as `wanted`. `within` also selects narrower ones, such as an exception for one workload if `wanted` names only its
+   * namespace.
    */
   readonly reach: 'same' | 'within';
 }
@@ -58,7 +62,10 @@ export function withdrawing(withdrawals: readonly Withdrawal[]): ExceptionEdit {
   };
 }
 
-/** Describes what is removed from each exception, in phrases of the form "SETTINGS from the exception for SCOPE". */
+/**
+ * Returns a phrase for each exception from which something is removed. The phrase names the removed paths or other
+ * rules, followed by "from the exception for" and the containers that the exception covers.
+ */
 export function describeWithdrawn(
   exceptions: readonly PolicyException[],
   withdrawals: readonly Withdrawal[],

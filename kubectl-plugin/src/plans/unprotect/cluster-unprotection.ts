@@ -37,8 +37,8 @@ interface ClusterRelease {
   readonly target: ObjectHandle;
   readonly existing: KubeObject;
   /**
-   * Set if the controller is down and so cannot update the policy's copies in the namespaces. The plan then runs these
-   * steps instead of waiting for the copies.
+   * Set if the controller is down, and so cannot update the cluster policy's copies in the namespaces. Waiting for the
+   * copies would be useless then, so the command runs the `steps` in this field instead.
    */
   readonly outage: { readonly steps: readonly PlanStep[] } | undefined;
 }

@@ -44,10 +44,15 @@ import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/deni
 import { monitorCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
 
-/** The times and the reason of a temporary monitor mode. A value without `until` ends the existing one. */
+/**
+ * The start, the end and the reason of a temporary monitor mode. If `until` is missing, the value is a request to end
+ * the current temporary monitor mode.
+ */
 type Opening = Pick<PolicyException, 'since' | 'until' | 'reason'>;
 
-/** A namespace or one of its workloads, with the policies that apply to it. */
+/**
+ * A namespace or a workload whose temporary monitor mode is to be started or ended, and the policies that apply to it.
+ */
 export interface MonitorTarget {
   readonly namespace: string;
   readonly workload?: PolicyException['workload'];
@@ -164,7 +169,10 @@ function describeUnseen({ unreadable }: WorkloadPolicy): string {
   return `a temporary monitor mode may remain active, because a policy cannot be read: ${unreadable?.cause ?? ''}`;
 }
 
-/** Returns a warning if another temporary exception keeps some of the same containers in monitor mode for longer. */
+/**
+ * Returns a warning if the exception `other` keeps some containers in monitor mode for longer than the user has just
+ * asked for (`wanted`).
+ */
 function describeOther(
   policy: WorkloadPolicy,
   other: PolicyException,
@@ -196,7 +204,10 @@ class PolicyOpening {
   /** The object that stores the exception: the policy itself, or the cluster policy of which it is a copy. */
   readonly #source: ObjectHandle;
   readonly #change: Change;
-  /** The object that the write returned, or the reason why there is none. */
+  /**
+   * The policy that the API server returned for the update. It is `unsent` until the update has been sent, and
+   * `forbidden` if the user may not update the policy.
+   */
   #outcome: KubeObject | 'unsent' | 'forbidden' = 'unsent';
 
   constructor(connection: Connection, policy: WorkloadPolicy, opening: MonitorScope & Opening) {
@@ -234,8 +245,8 @@ class PolicyOpening {
   }
 
   /**
-   * Returns a step that also writes a cluster policy's temporary exception into its copy in the namespace. The nodes
-   * then get the exception even while the controller is down.
+   * Returns a step that copies the new temporary exception from the cluster policy into its copy in the namespace. The
+   * controller would do the same, but this way the nodes get the exception even while the controller is down.
    */
   planCopy(): Write | undefined {
     if (this.#source === this.#own) return undefined;
@@ -255,7 +266,8 @@ class PolicyOpening {
 
   planWait(): Wait {
     const opening = this.#opening;
-    // A short exception can expire during the wait. Do not report that as a change that somebody has undone.
+    // The wait fails if the new exception has disappeared from the policy. But an exception with a short duration can
+    // simply expire during the wait, so do not count an expired exception as missing.
     const isMissing: Change = (object) =>
       hasEnded(opening, clusterNowMs()) ? undefined : this.#change(object);
     const { check } = awaitEdit({

@@ -28,8 +28,9 @@ import { planMode } from '../rules/policy-mode.ts';
 import { awaitPolicy } from '../waits.ts';
 
 /**
- * The two ways in which a policy applies to pods that do not name it, each with its messages. `created` lists the names
- * that the plugin gives such policies; `unprotect namespace` deletes no policy with another name.
+ * The two fields of `spec.binding` that make a policy apply to pods without a policy label, each with the messages of
+ * `unprotect namespace`. `created` lists the names that the plugin gives to such policies. The command deletes a policy
+ * only if it has one of these names.
  */
 const BINDINGS = {
   namespaceDefault: {
@@ -49,8 +50,9 @@ const BINDINGS = {
 type ImplicitBinding = keyof typeof BINDINGS;
 
 /**
- * Returns a plan that stops policies from applying to pods without a policy label in these namespaces. `binding`
- * selects either the default policies or the policies for all pods. Copies of a cluster policy are left alone.
+ * Returns a plan after which the namespaces' own policies no longer apply to pods without a policy label. Copies of a
+ * cluster policy are left alone.
+ * @param binding the field of `spec.binding` to remove from those policies: `namespaceDefault` or `allPods`
  */
 export async function planNamespaceRelease(
   connection: Connection,
@@ -64,7 +66,8 @@ export async function planNamespaceRelease(
     const policies = await listObjects(connection.client, POLICIES, namespace);
     const ending = policies.filter((each) => bindingOf(each)[binding] === true && !storedManagerOf(each));
     if (ending.length === 0) steps.push(saying(`Namespace ${quote(namespace)} ${BINDINGS[binding].none}.`));
-    // If several policies qualify, the oldest one applies. End the newest first, so that none takes over in between.
+    // If several policies of a namespace have this binding, only the oldest one applies. Remove the binding from the
+    // newest policy first. In the other order, each newer policy would briefly take over.
     for (const policy of ending.toSorted((one, other) => (findOldest([one, other]) === one ? 1 : -1))) {
       const ended = await endBinding(connection, policy, binding);
       steps.push(...ended.steps);
@@ -89,8 +92,8 @@ async function endBinding(
     const { [binding]: _, ...others } = bindingOf(current);
     return withSpec(current, { binding: others });
   };
-  // Remove the binding first, because admission refuses to delete a namespace's default policy while it has pods. Up to
-  // version 0.5.0, admission also refuses to delete a policy for all pods.
+  // Remove the field from `spec.binding` before deleting the policy. Otherwise the admission webhook would reject the
+  // deletion of a `namespaceDefault` policy that has pods. Up to version 0.5.0, the same holds for `allPods`.
   const write = async () => await target.update(change);
   const steps = [
     { write, done: [`${target.title} ${ended}.`], would: [`${target.title} ${wouldEnd}.`] },
@@ -166,8 +169,9 @@ export async function planNamespaceMonitoring(
 }
 
 /**
- * Names those of the policies that still deny, each with the command that stops it. Users need this after `unprotect`,
- * because the policies of the cluster, the namespace and the workload all apply at once.
+ * Returns messages about the policies that still deny execs after `unprotect`, with the commands that stop them. A
+ * workload can be under its own policy, a policy of its namespace and a cluster policy, so stopping one of them may not
+ * be enough.
  */
 export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly string[] {
   const denying = [...new Set(policies)].filter(isDenying);

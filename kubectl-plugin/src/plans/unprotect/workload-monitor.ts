@@ -40,8 +40,8 @@ import { withoutFutileWaits } from './break-glass.ts';
 import { type MonitorRequest, planTemporaryMonitor } from './temporary-monitor.ts';
 
 /**
- * Returns a plan to start, extend or end the temporary monitor mode of a workload in one policy. Other policies of the
- * workload stay as they are, and the recording of arguments is only suggested.
+ * Returns a plan to start, extend or end the temporary monitor mode of a workload in one policy. The workload's other
+ * policies stay as they are. The plan suggests recording arguments, but does not turn that on.
  * @throws PluginError if the policy does not apply in the namespace, or is a trial
  */
 export async function planWorkloadMonitor(
@@ -108,8 +108,8 @@ async function planClosingWithoutCopy(
 }
 
 /**
- * Returns a note if the workload has no pod, which may mean a typo, and a warning for each other policy that still
- * denies.
+ * Returns the notes to print when a workload is switched to monitor mode in the policy `opened`. One note says if the
+ * workload has no pod, because its name may be mistyped. The others name each further policy that still denies.
  */
 async function describeReach(
   { client, namespace }: Connection,

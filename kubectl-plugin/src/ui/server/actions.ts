@@ -46,7 +46,9 @@ const allowingPolicy = object(
      */
     ids,
     addContainer: flag,
-    /** Whether the policy is a cluster policy's copy. The change then becomes an exception in the cluster policy. */
+    /**
+     * Whether the policy is a cluster policy's copy. If so, allowing a program adds an exception to the cluster policy.
+     */
     isManaged: flag,
   },
   {},
@@ -111,7 +113,10 @@ export interface DiffLine {
   readonly text: string;
 }
 
-/** What the command `protect` would do with each workload that the user selected on the page. */
+/**
+ * The preview of `protect` for the workloads that the user selected in the browser. `steps` has the workloads that
+ * would be changed, and `leftOut` has those that cannot be changed.
+ */
 export interface Plan {
   readonly steps: readonly (WorkloadRef & {
     readonly pods: number;
@@ -147,7 +152,7 @@ export interface Outcome {
 
 /** The result of `POST /api/progress`. */
 export interface Progress {
-  /** The latest line of output of an action that is being applied. */
+  /** The latest line that the plugin has printed while it applies a change that the browser page requested. */
   readonly line: string;
 }
 

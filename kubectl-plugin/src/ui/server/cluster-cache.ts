@@ -154,8 +154,8 @@ export class ClusterCache {
     };
     return toNamespaceModel(contents, {
       clusterPolicies: clusterPolicies.values().filter(isParsed),
-      // A missing permission to watch Events is not passed on, because readiness for protect mode can be checked
-      // without them. The plugin's commands ignore it too.
+      // Leave Events out of the resources that the user may not watch. Readiness for protect mode can be checked
+      // without Events, so a missing permission for them must not stop that check. The plugin's commands do the same.
       forbidden: this.#listForbidden().filter((plural) => plural !== EVENTS.plural),
     });
   }

@@ -81,9 +81,9 @@ export class WriteGuard {
     if (this.#signal.aborted)
       throw new PluginError('the action was stopped on request', 'take the same action again to continue');
     if (method === 'GET') return await this.#read(request);
-    // `unprotect` first updates a policy and then deletes it. The deletion can succeed only after the update is stored,
-    // so a preview does not send it, and the user cannot have confirmed it. The deletion is therefore accepted if the
-    // user confirmed the update of the same object.
+    // `unprotect` first updates a policy and then deletes it. The preview cannot include the deletion, because the
+    // deletion succeeds only after the update is stored. So accept the deletion if the user has confirmed the update of
+    // the same object.
     if (method === 'DELETE' && this.#confirmedPaths.has(path)) return await this.#inner.request(request);
     if (this.#isHandover(request))
       return this.#phase.kind === 'preview' ? request.body : await this.#inner.request(request);
@@ -104,8 +104,8 @@ export class WriteGuard {
   }
 
   /**
-   * Returns whether a request changes nothing but the `managedFields` of an object that this action has already
-   * written. Such a request only passes fields to another field manager, and needs no confirmation.
+   * Returns whether a request changes only the `managedFields` of an object that was already written through this
+   * client. Such a request leaves the object's content as it is, so the user does not have to confirm it.
    */
   #isHandover({ path, body }: ApiRequest): boolean {
     const before = this.#lastRead.get(path);

@@ -96,8 +96,8 @@ export function toNamespaceModel(stored: NamespaceContents, context: ReadinessCo
     absentWaiting: describeAbsentWorkloads(verdicts, rows),
     counts: countStates(rows),
     /**
-     * The policies that apply to pods whose label does not name them: the cluster policy, the namespace's policy for
-     * all pods, and the namespace's default policy.
+     * The policies that apply to a pod even if its label does not name them: the cluster policy, and the namespace's
+     * policies with `binding.allPods` and `binding.namespaceDefault`.
      */
     implicit: [clusterWide, namespaceWide, namespaceDefault].filter((each) => each !== undefined),
     /** The number of pods that use each policy, or undefined if the user may not see pods. */

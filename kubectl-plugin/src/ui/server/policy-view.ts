@@ -115,8 +115,9 @@ function countCovered(
 }
 
 /**
- * Returns whether an exception that covers no running container may cover a future pod. That is so if it names a
- * workload that still exists, such as a CronJob, or if it names an image and no workload, as exceptions for Jobs do.
+ * Returns whether an exception that matches no running container may match a future pod. That is so if it names a
+ * workload that still exists, such as an idle CronJob. It is also so if the exception names only an image, which is the
+ * usual form for Jobs.
  */
 function mayCoverNextRun(
   models: readonly NamespaceModel[],
@@ -142,7 +143,7 @@ function toRulesView(container: string, rules: ContainerRules) {
   return {
     container,
     title: container === OTHER_CONTAINERS ? 'Default rules' : `Rules of container ${container}`,
-    /** The settings that the rules have, each as text such as `drift: Deny`. */
+    /** The fields of the rules that have a single value, each as text such as `drift: Deny`. */
     settings: settings.flatMap(([name, value]) =>
       // Hide `otherMountNamespaces: deny`, because the parser fills in this default if the field is absent.
       value === undefined || (name === 'otherMountNamespaces' && value === 'deny') ? [] : `${name}: ${value}`,
@@ -332,8 +333,8 @@ function toExceptionRow(
     ...shellCommands.map((entry) => `allowedShellCommands: ${entry}`),
   ];
   const ends = target.until === undefined ? undefined : formatRelative(target.until, clusterNowMs());
-  // `isCopy` starts as false. The caller sets it for an exception in a cluster policy's copy in a namespace, because
-  // such an exception can be withdrawn only in the cluster policy.
+  // The result has `isCopy` set to false. The caller sets it to true if the exception belongs to a cluster policy's
+  // copy in a namespace, because the user can remove such an exception only in the cluster policy itself.
   return {
     ...target,
     changes,

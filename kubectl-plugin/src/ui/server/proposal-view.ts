@@ -71,9 +71,9 @@ export function toProposalView(proposal: WorkloadPolicyProposal, { workloads }: 
         coverage: describeCoverage(coverage),
         gaps: describeGaps(coverage),
         /**
-         * Warnings that learning may be incomplete because the container has a persistent volume. They are kept apart
-         * from the other warnings in `gaps`, because the dialog for promotion shows `gaps` beside the preview, and the
-         * preview already includes the warnings about volumes.
+         * Warnings that learning may be incomplete because the container has a persistent volume. They are not part of
+         * `gaps`, or the dialog for promotion would show them twice: that dialog shows `gaps` beside the output of
+         * `promote`, which has these warnings too.
          */
         volumeGaps: volumeGaps([coverage]).map(
           (gap) =>

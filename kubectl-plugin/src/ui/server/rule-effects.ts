@@ -9,7 +9,10 @@ import {
   type SwitchName,
 } from '@runtime-enforcer/api/resources/rule-settings';
 
-/** The explanation of each setting, for the case that the setting is switched on. */
+/**
+ * The text that the browser page shows for each on/off field of a container's rules, if that field is on. For example,
+ * the text for `drift` explains `drift: Deny`.
+ */
 const EFFECTS: Readonly<Record<SwitchName, string>> = {
   otherMountNamespaces: SWITCHES.otherMountNamespaces.opens,
   foreignRoot: SWITCHES.foreignRoot.opens,
@@ -35,8 +38,8 @@ const ALLOWING = [
 ] as const;
 
 /**
- * Returns an explanation for each setting that is explicitly switched on, and for each restriction that is explicitly
- * switched off, such as `drift: Allow`.
+ * Explains the on/off fields of a container's rules in words. It covers each field that is explicitly on, such as
+ * `drift: Deny`, and each restriction that is explicitly off, such as `drift: Allow`.
  */
 export function describeSwitches(settings: Settings): string[] {
   const clauses: string[] = [];

@@ -104,7 +104,7 @@ export async function runAction(
       // A change to several policies has one plan for each policy. Drop the notes of the earlier plans, so that a
       // failure is shown only with the notes of the plan that failed.
       if (phase.kind === 'apply') notes.length = 0;
-      // In a preview with a table, suppress the printed lines, because they would repeat the table.
+      // If the browser page shows the preview as a table, drop the lines that the command prints, which say the same.
       const isSilent = table !== undefined && phase.kind === 'preview';
       await applyPlan(isSilent ? { ...terminal, print: () => undefined } : terminal, plan, options);
     }
@@ -188,8 +188,9 @@ async function makePlan(
 }
 
 /**
- * Plans the end of a temporary monitor mode, like `unprotect --for 0`. That command also updates the cluster policy's
- * copy in the namespace. This plan leaves that update to the controller, because the page's preview cannot show it.
+ * Returns a plan to end a temporary monitor mode, like `unprotect --for 0`. That command writes both a cluster policy
+ * and its copy in the namespace. This plan skips the second write, because the browser page could not preview it. The
+ * controller updates the copy instead.
  */
 async function planClosing(
   connection: Connection,

@@ -142,8 +142,8 @@ function notFound(subject: string) {
 }
 
 /**
- * Returns the policies that apply to a namespace's pods although their label does not name them, and the cluster
- * policy's exceptions for that namespace. Both lists are empty if `model` is undefined.
+ * Returns the policies that apply to the pods of a namespace even without a policy label, such as the cluster policy.
+ * Also returns the cluster policy's exceptions for that namespace. Both lists are empty if `model` is undefined.
  */
 function toCommonPolicies(
   model: NamespaceModel | undefined,
@@ -244,8 +244,8 @@ function toOverview(models: readonly NamespaceModel[], route: Route) {
         )
       : undefined,
     /**
-     * The number of workloads that are ready for protect mode, need a change, or cannot be checked. It is undefined
-     * unless a policy for all pods monitors at least one workload.
+     * Three counts of workloads: those that are ready for protect mode, those that are not ready, and those that cannot
+     * be checked. It is undefined if no workload is monitored by a cluster policy or a namespace-wide policy.
      */
     verdicts:
       judged.length === 0

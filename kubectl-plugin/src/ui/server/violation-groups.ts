@@ -143,8 +143,8 @@ function toGroup(
     /** One line for each other violation that occurred in the same containers at about the same time. */
     nearby: describeNearby(evidence?.nearby ?? []),
     /**
-     * Advice on what to do if the exec is an attack, and if the workload needs it. It is empty if the exec is now
-     * allowed.
+     * Two sets of instructions: one in case the exec is an attack, and one in case the workload needs the program. The
+     * list is empty if the policy now allows the exec.
      */
     branches:
       evidence === undefined || open.length === 0 ? [] : toBranches(evidence, steps.flat(), need, pods),
@@ -199,9 +199,9 @@ export function selectWorst(groups: readonly ViolationGroup[], count: number): P
 }
 
 /**
- * Returns a sentence that says which containers are affected if the user allows a violation. If allowing adds an
- * exception, the sentence only points to the preview in the confirmation dialog, because the workload or image that the
- * exception covers is not chosen until that preview is computed.
+ * Returns a sentence that says which containers are affected if the user allows a violation in the browser. If that
+ * adds an exception, the containers are not known yet, because the exception's workload or image is chosen later. The
+ * sentence then refers the user to the confirmation dialog.
  */
 function describeReach({ policy, exec, scope }: Advice): string {
   const manager = managerOf(policy);

@@ -17,7 +17,10 @@ import { isOfWorkload, workloadOfViolation } from '../workloads/workload-rows.ts
 /** A stored policy with its violations, paired with the spec that it will have after a change. */
 export type PolicyChange = readonly [policy: WorkloadPolicy, next: WorkloadPolicySpec];
 
-/** Pairs the copies of a cluster policy with the specs that they will have. A trial is left out, because it denies nothing. */
+/**
+ * Pairs each copy of a cluster policy with the spec that it will have once the cluster policy is `next`. The copies for
+ * a trial are left out, because a trial denies nothing.
+ */
 export function listCopyChanges(
   copies: readonly WorkloadPolicy[],
   next: ClusterWorkloadPolicy,
@@ -45,7 +48,7 @@ export function warnOfDeniedCommands(changes: readonly PolicyChange[], only?: Wo
   }
   if (placesByCommand.size === 0) return [];
 
-  // Print the shell commands that ran in the same containers under one heading.
+  // Group the shell commands by the containers in which they ran, and print one heading for each group.
   const details: Line[] = [];
   const byPlaces = Map.groupBy(placesByCommand, ([, places]) => [...places].sort().join(', '));
   for (const [places, commands] of byPlaces)

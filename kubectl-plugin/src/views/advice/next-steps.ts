@@ -27,13 +27,16 @@ const NO_COMMAND =
 
 const GRAVEST_FIRST = ['injection', 'droppedProgram', 'applicationShell', 'startedBySuspect'] as const;
 
-/** The advice for a violation that is stored in a policy's status, and so has an ID. */
+/**
+ * The analysis of a violation: why the policy does not allow the exec, and which rules would allow it. The violation
+ * comes from a policy's status, and so has an ID.
+ */
 export type StoredAdvice = Advice<ViolationRecord>;
 
 /**
- * Returns both kinds of advice for an exec: for an attack, and for a workload that needs the program. The advice for an
- * attack comes first if any violation of the exec looks suspicious.
- * @param steps the advice for each violation of the exec; must not be empty
+ * Returns two sets of instructions for an exec: one in case it is an attack, and one in case the workload needs the
+ * program. The instructions for an attack come first if any violation of the exec looks suspicious.
+ * @param steps the analysis of each violation of the exec; must not be empty
  */
 export function toBranches(
   { records }: ViolationEvidence,
@@ -97,7 +100,10 @@ export function adviseOnNeed(
   return [...causes, ...adviseOnRecording(steps, place), ...allowing, ...adviseOnDirectories(steps, place)];
 }
 
-/** Suggests allowing a whole directory of libraries that a container wrote, as an alternative to allowing each one. */
+/**
+ * Suggests allowing the whole directory into which a container has written libraries. The user then does not have to
+ * allow each library separately.
+ */
 export function adviseOnDirectories(steps: readonly Advice[], place: Outlet): Paragraph[] {
   const advice = steps.flatMap((step) =>
     listPrinted(step.options, place)
@@ -133,9 +139,11 @@ export function adviseOnRecording(steps: readonly Advice[], place: Outlet): Para
 }
 
 /**
- * Returns the advice below a list of violations: their known causes, and commands that allow the unsuspicious programs.
- * Shells that an application started are covered by shell-suggestions.ts instead.
- * @param offered those of `steps` whose exec no other rule denies. Only they get a command that allows them.
+ * Returns the text below a list of violations: their known causes, and commands that allow the unsuspicious programs.
+ * shell-suggestions.ts handles the shells that an application started.
+ * @param steps the analysis of each listed violation
+ * @param offered the part of `steps` for which commands are suggested. It omits the execs that another rule would still
+ *   deny.
  */
 export function adviseOnViolations(
   steps: readonly StoredAdvice[],

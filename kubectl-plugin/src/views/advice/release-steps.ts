@@ -32,7 +32,10 @@ import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { hasRollouts } from '../workloads/rollout-progress.ts';
 import { settingsCommand, policyOperand } from './violation-remedies.ts';
 
-/** The suggested time in monitor mode. It is long enough to review the shell commands and to sync them from git. */
+/**
+ * How long a workload should stay in monitor mode while its shell commands are recorded. That leaves enough time to
+ * review the commands, and to sync the new exception from git.
+ */
 const OPENING_TIME = '2h';
 
 /**
@@ -80,9 +83,9 @@ export async function adviseOnReleases(
 }
 
 /**
- * Removes the suggestion to record arguments from a violation's advice. It is used when {@link adviseOnReleases}
- * suggests switching to monitor mode first. A shell command that is recorded in protect mode is stored as denied, and
- * `policy allow --from-violations` would then leave it out.
+ * Removes the suggestion to record arguments from the suggestions for a violation. The caller uses this if the user
+ * should switch to monitor mode before recording. A shell command that is recorded in protect mode is stored as denied,
+ * and `policy allow --from-violations` would not allow it.
  */
 export function withoutRecording<Step extends Advice>(step: Step): Step {
   return { ...step, options: step.options.filter(({ kind }) => kind !== 'record') };
@@ -137,8 +140,9 @@ function createdMsOf({ metadata }: KubeObject): number {
 }
 
 /**
- * Returns the four steps that repair the workload. Monitor mode must come before the recording, because `policy allow`
- * leaves out a shell command that was recorded as denied.
+ * Returns instructions in four steps for a workload whose new version has its shell commands denied. They switch to
+ * monitor mode before they start recording, because `policy allow --from-violations` does not allow a shell command
+ * that was recorded while it was denied.
  */
 function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Paragraph[] {
   const { namespace } = policy.metadata;
@@ -163,8 +167,8 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
       commands: resource !== undefined && hasRollouts(resource) ? [restart] : [],
     },
     {
-      // This `policy allow` has no `--wait`. If the policy is kept in git, a sync may remove the new exception before
-      // the user commits it in step 4, and the wait would then fail.
+      // The command below deliberately has no `--wait`. If the policy is kept in git, a sync may remove the new
+      // exception before the user has committed it (step 4), and `--wait` would then fail.
       text: '3. Review the recorded shell commands, and allow them:',
       commands: [
         `${pluginPrefix()} policy allow ${managerOf(policy) ?? ''} ns/${namespace} --from-violations`,
@@ -178,8 +182,9 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
 }
 
 /**
- * Suggests acknowledging the shells that were denied before arguments were recorded. Allowing the recorded shell
- * commands does not resolve those violations, so their alerts would keep firing.
+ * Suggests acknowledging the violations of shells that were denied before the recording of arguments began. These
+ * violations have no shell command, so allowing the recorded commands does not resolve them, and their alerts would
+ * keep firing.
  */
 export function adviseOnLeftAlerts(granted: readonly AllowedScope[]): Paragraph[] {
   const commands: string[] = [];

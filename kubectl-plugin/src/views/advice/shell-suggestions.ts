@@ -26,8 +26,8 @@ type SuggestedEntry = NonNullable<Advice['entry']>;
 const STATUS_IS_FULL =
   'The status of the policy has no room for further violations, so some shell commands may be missing here. Allow the expected shell commands to make room, and then let the workload run each of its tasks again.';
 /**
- * The kinds of suggestion that concern a single shell command, each with the sentence that introduces the plugin
- * command for it. The word `COST` in that sentence is replaced by the risks of the suggestion.
+ * The kinds of suggested rule that allow a single shell command. Each is paired with the sentence that is printed above
+ * the command that adds the rule. The word `COST` in that sentence is replaced by the risks of the rule.
  */
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['injection', 'If you know that the application itself needs this shell command, allow it:'],
@@ -48,16 +48,16 @@ export interface ShellSuggestion {
   /** The workload or image that the exception names. Undefined if the change goes into the policy's own rules. */
   readonly scope: NarrowScope | undefined;
   readonly steps: readonly Advice[];
-  /** The recorded shell commands, followed by the shells whose command was not recorded. */
+  /** One item for each shell command that the containers ran. Shells whose command was not recorded come last. */
   readonly entries: readonly SuggestedEntry[];
   /** The value of `--reason` in the printed commands. */
   readonly reason?: string;
 }
 
 /**
- * Groups the shells that applications started into one suggestion for each container and scope. Other execs are
- * ignored.
- * @param steps the advice for the execs under one policy
+ * Returns suggestions for allowing the shells that applications started. There is one suggestion for each container of
+ * each workload or image. Execs of other programs are ignored.
+ * @param steps the analysis of each exec that violates one policy
  */
 export function findShellSuggestions(steps: readonly Advice[]): ShellSuggestion[] {
   const shells = steps.filter(({ entry }) => entry !== undefined);
@@ -188,8 +188,8 @@ function remarksOn(entry: SuggestedEntry): readonly string[] {
     case 'unlistable':
       return [
         `WILL BE DENIED: ${entry.why}${entry.wider === undefined && entry.cause !== 'credential' ? `; ${LAST_RESORT_PAGE}` : ''}`,
-        // List the risks of the broader rule that could allow this shell command. The first risk is skipped, because it
-        // is already printed above the plugin command that adds the rule.
+        // If only a broader rule (`wider`) could allow this shell command, list the risks of that rule. Skip the first
+        // risk, because it is printed elsewhere, above the command that adds the rule.
         ...(entry.wider?.costs.slice(1) ?? []).map((caveat) => `if you allow it, ${caveat}`),
       ];
     case 'notKept':
@@ -238,7 +238,10 @@ function adviseOnTexts(offer: ShellSuggestion, place: Outlet): Paragraph[] {
   );
 }
 
-/** Returns one command that makes all suggested changes of the given kind, introduced by `text`. */
+/**
+ * Returns a paragraph with `text` and one command. That command adds all suggested rules of the given `kind`. The
+ * result is empty if no such rule is suggested.
+ */
 function adviseOnKind(
   { policy, container, scope, steps, reason }: ShellSuggestion,
   place: Outlet,
@@ -261,8 +264,8 @@ function adviseOnKind(
 }
 
 /**
- * Suggests that the user stops recording arguments, if the recording has no end time and a shell has already been
- * denied. A trial never gets this advice, because it denies nothing. Adopting the trial prints such advice instead.
+ * Suggests turning off the recording of arguments, if the recording has no end time and the policy already denies a
+ * shell. A trial denies nothing, so for a trial this suggestion is printed only when the user adopts it.
  */
 export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellSuggestion): Paragraph[] {
   const denied = steps.find(({ entry }) => entry?.starts.some(({ action }) => action === 'protect'));

@@ -62,7 +62,7 @@ export interface Listing {
   readonly isOfWorkload: boolean;
 }
 
-/** The advice on allowing the listed violations of one policy, for the case that the workloads need the programs. */
+/** The suggestions for allowing the programs in the listed violations of one policy. */
 interface Needs {
   readonly advice: readonly Paragraph[];
   readonly offers: readonly ShellSuggestion[];
@@ -78,9 +78,10 @@ interface Group {
 }
 
 /**
- * Returns the advice below the table. The caller must escape unprintable characters before printing.
- * @param countLines counts the lines that some advice takes on the terminal. If the full advice takes too many, a
- *   summary replaces it. Without this function, the advice is always full.
+ * Returns the text below the table of `violations`, which tells the user what to do next. The caller must escape
+ * unprintable characters before printing.
+ * @param countLines counts the lines that a text takes on the terminal. If the full text is too long, a summary
+ *   replaces it. Without this function, the text is never summarized.
  */
 export async function describeNextSteps(
   client: ApiClient,
@@ -100,8 +101,8 @@ export async function describeNextSteps(
 }
 
 /**
- * Returns summaries of the advice, from the longest to the shortest. Each begins with the possible attacks, and has the
- * command that shows how to respond to an attack.
+ * Returns shortened versions of the text below the table of `violations`, from the longest to the shortest. Each
+ * version begins with the possible attacks, and includes the command that shows how to respond to one.
  */
 function listSummaries(
   { rows }: Listing,
@@ -137,7 +138,8 @@ function listExplainCommands(gravest: Finding | undefined, rows: readonly Violat
 }
 
 /**
- * Returns the full advice. If a violation looks like an attack, the response to the most suspicious one comes first.
+ * Returns the unshortened text below the table of `violations`. If any violation looks like an attack, the text begins
+ * with how to respond to the most suspicious violation.
  */
 async function describeInFull(
   client: ApiClient,
@@ -158,8 +160,8 @@ async function describeInFull(
     ...formatParagraphs(shared),
     ...describeUnadvised(groups.slice(MAX_ADVISED_POLICIES)),
   ];
-  // The command `workloads` sends users to `violations --workload` as their next step. So that they are not stuck
-  // there, always offer a further step, which is to acknowledge the violations.
+  // The command `workloads` suggests running `violations --workload`. A user who follows that suggestion should always
+  // find something to do here, so also print the commands that acknowledge the violations.
   const acknowledging = listing.isOfWorkload
     ? advised.filter(({ policy }) => isReadable(policy)).map(ackCommand)
     : [];
@@ -199,8 +201,8 @@ async function describeInFull(
 }
 
 /**
- * The steps against an attack cover only one workload. If further workloads may be attacked, this function names them
- * all and says how to get the steps for each.
+ * Names all workloads that may have been attacked, if there is more than one. The printed instructions for an attack
+ * cover only the workload of `gravest`, so the result also says how to get them for the other workloads.
  */
 function describeFurtherAttacks(gravest: Finding, findings: readonly Finding[]): Paragraph[] {
   const covered = nameWorkload(gravest);
@@ -226,7 +228,8 @@ function groupByPolicy({ policies: all, rows }: Listing): Group[] {
 }
 
 /**
- * Returns the advice for the most suspicious violation, even if its policy is not among the few that get full advice.
+ * Analyzes the most suspicious violation in the list. This is done separately, because only a few policies have all
+ * their violations analyzed, and this violation may belong to another policy.
  */
 function guideGravest(groups: readonly Group[], findings: readonly Finding[]): StoredAdvice | undefined {
   const gravest = findGravest(findings);
@@ -293,7 +296,10 @@ function describeNeeds(needs: readonly Needs[]): Line[] {
   ];
 }
 
-/** Suggests `policy allow --from-violations -A` for each cluster policy in which it would replace several commands. */
+/**
+ * Suggests `policy allow --from-violations -A` for a cluster policy, if the user would otherwise have to run several
+ * commands to allow its recorded shell commands.
+ */
 function adviseOnAllWorkloads(offers: readonly ShellSuggestion[]): Paragraph[] {
   const served = offers.filter(({ steps }) =>
     steps.some(({ options }) => findApplied(options, '--from-violations -A')),
@@ -313,8 +319,8 @@ function adviseOnAllWorkloads(offers: readonly ShellSuggestion[]): Paragraph[] {
 }
 
 /**
- * Returns the advice on allowing the listed violations of one policy. That covers the violations of monitor mode, and
- * also denied shells whose command was recorded.
+ * Returns the suggestions for allowing the listed violations of one policy. They cover the execs that monitor mode has
+ * reported, and also the denied shells whose command was recorded.
  */
 async function findNeeds(client: ApiClient, group: Group, listing: Listing): Promise<Needs> {
   const { policy, policies } = group;
@@ -325,9 +331,9 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
       ],
       offers: [],
     };
-  // A command that allows a shell names either the workload or its image, and choosing between the two takes further
-  // requests to the cluster. Only violations with the reason `Caller` lead to such a command, so skip those requests if
-  // there is none.
+  // A suggested exception for a shell names either the workload or its image. `withImageReasons` chooses between the
+  // two, but needs further requests to the cluster. So call it only if such an exception may be suggested, which takes
+  // a violation with the reason `Caller`.
   const hasShells = group.records.some(({ reason }) => reason === 'Caller');
   const listed = hasShells
     ? await withImageReasons(client, policy.metadata.namespace, group.records)
@@ -335,7 +341,7 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
   const steps = adviseNow(policy, policies, listed);
   const recordsIn = (some: readonly ViolationRow[]): ViolationRecord[] =>
     some.filter(({ namespace }) => namespace === policy.metadata.namespace).map(({ record }) => record);
-  // If another policy denies the exec too, allowing it in this policy would not help, so suggest no command for it.
+  // Suggest no command for an exec that another policy denies. Allowing it in this policy would not let it run.
   const deniedByOthers = recordsIn(listing.others).filter(({ action }) => action === 'protect');
   const records = withoutBlocked(listed, deniedByOthers);
   const reported = withoutBlocked(records, recordsIn(listing.rows).filter(isIntendedDenial));
@@ -346,8 +352,8 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
     ({ exec }) =>
       reported.includes(exec) || (records.includes(exec) && exec.action === 'protect' && hasText(exec)),
   );
-  // The steps of `adviseOnReleases` switch a workload to monitor mode, so print them only if all listed violations are
-  // from one workload. Users may paste all printed commands, and must not unprotect many workloads that way.
+  // `adviseOnReleases` suggests commands that switch a workload to monitor mode. A user who pastes all printed commands
+  // could thus unprotect many workloads. So suggest them only if all listed violations are from one workload.
   const releaseSteps = isOfOneWorkload(listing) ? await adviseOnReleases(client, steps) : [];
   const advised = releaseSteps.length > 0 ? steps.map(withoutRecording) : steps;
   return {

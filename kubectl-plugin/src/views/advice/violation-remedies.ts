@@ -42,8 +42,8 @@ const NEEDED = 'needed by the workload';
 /** If at least this many containers need the same path or pattern, it is added to `defaultRules` instead of to each. */
 const SHARED_BY = 3;
 /**
- * The settings that are always added to a container's own rules, and never to `defaultRules`, even if many containers
- * need them. In `defaultRules`, they would change what the other containers may do with their own programs.
+ * The fields under `executables` that the plugin never adds to `defaultRules`, even if many containers need the same
+ * value. In `defaultRules`, these fields would also change what the other containers may do with their own programs.
  */
 const UNSHARED = [
   ...SWITCH_NAMES,
@@ -77,7 +77,10 @@ export function adviseNow<Exec extends AdvisedExec>(
   return advise({ policy, policies, nowMs: clusterNowMs() }, execs);
 }
 
-/** The settings that would allow one violation, and the container and scope to which they must be added. */
+/**
+ * What must be added to a policy to allow one violation. `settings` holds the fields to add under `executables` for
+ * `container`. If `scope` is set, they go into an exception for that workload or image.
+ */
 export interface Need {
   readonly container: string;
   readonly settings: Settings;
@@ -85,9 +88,9 @@ export interface Need {
 }
 
 /**
- * Turns the settings that violations need into changes of a policy's rules.
- * @param target the container to change, or {@link OTHER_CONTAINERS} for `defaultRules`. If it is undefined, each
- * setting goes to its own container, or to `defaultRules` if many containers need it.
+ * Turns the rules that would allow some violations (`needs`) into edits of a policy.
+ * @param target the container whose rules are edited, or {@link OTHER_CONTAINERS} for `defaultRules`. If it is
+ *   undefined, each rule goes to the container that needs it. A rule that many containers need goes to `defaultRules`.
  */
 export function toChanges(
   policy: WorkloadPolicy,
@@ -105,8 +108,8 @@ export function toChanges(
 }
 
 /**
- * Drops each change that would let only scripts start a program (`allowedInScripts`), if another change allows the same
- * program to the whole container. The second change shows that the application itself needs the program too.
+ * Removes each item of `needs` that would let only scripts start a program (`allowedInScripts`), if another item allows
+ * that program to the whole container. The other item shows that the application itself starts the program too.
  */
 function withoutConflictingRestrictions(needs: readonly Need[]): readonly Need[] {
   const listed = new Set<string>();
@@ -119,7 +122,10 @@ function withoutConflictingRestrictions(needs: readonly Need[]): readonly Need[]
   );
 }
 
-/** Returns the settings that go into `defaultRules`, because at least {@link SHARED_BY} containers need them. */
+/**
+ * Returns the items of `needs` to add to `defaultRules` instead of to a single container. Those are the paths and
+ * patterns that at least {@link SHARED_BY} containers need.
+ */
 function findSharedNeeds(policy: WorkloadPolicy, needs: readonly Need[]): ReadonlySet<Need> {
   const shareable = needs.filter(
     ({ container, settings, scope }) =>
@@ -134,8 +140,9 @@ function findSharedNeeds(policy: WorkloadPolicy, needs: readonly Need[]): Readon
 }
 
 /**
- * Returns whether a change for the container name `*` also applies to this container. In the copy of a cluster policy
- * it always does, because the change becomes an exception for the whole namespace.
+ * Returns whether something that the user allows for the container name `*` is also allowed in `container`. That is so
+ * if the container uses `defaultRules`. It is also so in the copy of a cluster policy, where `*` creates an exception
+ * for all containers of the namespace.
  */
 export function followsDefault(policy: WorkloadPolicy, container: string): boolean {
   const { rulesByContainer, defaultRules } = policy.spec;
@@ -156,7 +163,8 @@ export function policyOperand(policy: WorkloadPolicy): string {
 }
 
 /**
- * Returns the command that adds settings to a container's rules, with `--reason` if the command writes an exception.
+ * Returns the command that adds `settings`, such as allowed paths, to a container's rules. If the command will write an
+ * exception, it includes `--reason`.
  */
 export function settingsCommand(
   policy: WorkloadPolicy,
@@ -171,8 +179,9 @@ export function settingsCommand(
 }
 
 /**
- * Returns the default `--reason` for an exception with these settings. It is a fixed phrase, so it quotes nothing from
- * a tenant, and repeated commands extend one exception instead of adding several.
+ * Returns the default `--reason` for an exception that adds `settings`, such as "loads these libraries". The phrases
+ * are fixed for two reasons. They must quote nothing from a tenant. And a repeated command with the same reason extends
+ * the existing exception instead of adding another.
  */
 function reasonFor(settings: Settings): string {
   if (settings.violationArguments !== undefined) return 'to see what it runs';
@@ -183,7 +192,10 @@ function reasonFor(settings: Settings): string {
   return NEEDED;
 }
 
-/** Returns the `policy allow` or `policy set` command that adds settings to the rules of a container. */
+/**
+ * Returns the `policy allow` or `policy set` command that adds `settings`, such as allowed paths or `drift: Deny`, to
+ * the rules of a container.
+ */
 export function remedyCommand(
   policy: WorkloadPolicy,
   container: string,
@@ -214,8 +226,9 @@ export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'):
 }
 
 /**
- * Returns the command that makes one suggested change. If the change needs an option such as `--allow-drift`, the
- * shorter form `--from-violations --id` is used, provided that it writes the same rules.
+ * Returns the command that adds one suggested rule (`option`) to a policy. Some rules need the user's consent through a
+ * flag such as `--allow-drift`. For those, the command has the shorter form `policy allow --from-violations --id`, if
+ * that form adds the same rule.
  * @param twin the path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`
  */
 export function optionCommand(advice: Advice, option: Option, twin?: ExecutablePath): string {
@@ -247,9 +260,9 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
 }
 
 /**
- * Returns the start of a suggested pattern, up to and including its last directory with a wildcard. The caller allows
- * all patterns with the same start in one command. Returns undefined unless the program is on a volume and the settings
- * add nothing but patterns.
+ * Returns the start of a suggested pattern, up to its last directory with a wildcard. For `/opt/sdk-*-linux/bin/run`,
+ * that is `/opt/sdk-*-linux/`. The caller allows all patterns with the same start in one command. Returns undefined if
+ * the program is not on a volume, or if `settings` has anything besides patterns.
  */
 function varyingDirectoryOf(exec: RecordedExec, settings: Settings): string | undefined {
   if (exec.fileState !== 'Volume' || Object.keys(settings).join() !== 'allowedPatterns') return undefined;
@@ -264,9 +277,9 @@ function withRealPath(settings: Settings, path: string, twin: ExecutablePath | u
 }
 
 /**
- * Returns the violations to allow together with this one: changed files in the same directory tree with the same
- * caller. For example, a supervisor copies all its scripts into one directory. A file in a directory such as /tmp is
- * never grouped, because anybody can add a file there.
+ * Returns `record` and the violations that should be allowed together with it. Those concern changed files in the same
+ * directory tree that have the same caller, such as the scripts that a supervisor has copied into one directory. For a
+ * file in a directory such as /tmp, only `record` is returned, because anybody can add a file there.
  */
 function findSiblings({ policy, policies }: Advice, record: ViolationRecord): readonly ViolationRecord[] {
   const keyOf = ({ podName, containerName, executablePath, caller, fileState, loadedAs }: ViolationRecord) =>

@@ -1,5 +1,6 @@
-// Shows how applying a file would change the temporary exceptions of a policy, which are stored in a label and an
-// annotation. A file without those two leaves the exceptions alone, unless the previously applied file had them.
+// Shows how applying a policy file would change the policy's temporary exceptions. These exceptions are stored in a
+// label and an annotation. If the file has neither, they stay as they are, unless the previously applied file had the
+// label and the annotation.
 import {
   describeTemporary,
   findTemporaryChanges,

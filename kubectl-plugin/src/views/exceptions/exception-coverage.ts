@@ -87,7 +87,10 @@ export async function fetchCheckedContainers(
   return listCheckedContainers({ pods, policies, owners, productNamespaces });
 }
 
-/** Returns the existing containers that the scope of an exception matches. The exception's end time is ignored. */
+/**
+ * Returns the existing containers that match an exception's namespace, workload, image and container name. The
+ * exception's end time is ignored.
+ */
 export function findCovered(
   containers: CheckedContainers,
   { kind, policy: name }: ExceptionHolder,

@@ -46,9 +46,9 @@ export class WorkloadOrigins {
   }
 
   /**
-   * Returns what is known about how a workload is created.
-   * @param recorded the workload's violations. If its Deployment was deleted, their image shows whether an operator has
-   * generated a similar Deployment under another name.
+   * Returns what is known about how a workload is created, such as whether another object owns it.
+   * @param recorded the workload's violations. They are used if its Deployment no longer exists: a similar Deployment
+   *   with the same image then shows that an operator generates a new Deployment for each version.
    */
   of({ kind, name }: WorkloadReference, recorded: readonly RecordedContainer[] = []): WorkloadOrigin {
     const key = `${kind}/${name}`;
@@ -122,7 +122,8 @@ export async function readOrigins(
 }
 
 /**
- * Adds `imageReason` to each exec as {@link WorkloadOrigins.place} does, and first reads the objects needed for that.
+ * Decides for each exec whether an exception for it should name the image instead of the workload, and adds the reason
+ * as `imageReason`. It reads the workloads from the cluster to find that out.
  */
 export async function withImageReasons<Exec extends Placed>(
   client: ApiClient,

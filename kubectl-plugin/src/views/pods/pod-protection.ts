@@ -156,8 +156,9 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
 }
 
 /**
- * Returns the platform that a pod spec asks for, if no agent can run on it, such as Windows. The pod's author can write
- * anything there, so the result is used only for an unscheduled pod, and never to report a pod as better protected.
+ * Returns the platform that a pod spec asks for, if no agent can run on that platform, such as Windows. The pod's
+ * author controls the spec. So callers use the result only for an unscheduled pod, and never to report a pod as better
+ * protected.
  */
 export function findSelectedExclusion({ spec }: Pod): ExclusionReason | undefined {
   return spec?.os?.name === 'windows' ? 'Windows' : findPlatformExclusion(textsOf(spec?.nodeSelector));

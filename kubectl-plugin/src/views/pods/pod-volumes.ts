@@ -119,11 +119,11 @@ export function isWithin(path: string, directory: string): boolean {
 }
 
 /**
- * Says whether `initFiles: Allow` covers a volume that an init container fills, judging by the pod spec.
- * - `left`: it does.
- * - `inMemory`: it does not, because the emptyDir is not on disk.
- * - `tooMany`: it may not, because the kernel holds only some of the container's mounts, in the runtime's order.
- * - `afterSidecar`: it does not, because a sidecar can write the volume before the init containers have filled it.
+ * Says whether `initFiles: Allow` allows the files that an init container writes to a volume, judging by the pod spec.
+ * - `left`: The files are allowed.
+ * - `inMemory`: They are not allowed, because the emptyDir is not on disk.
+ * - `tooMany`: They may not be allowed, because the container has more such mounts than the kernel can track.
+ * - `afterSidecar`: They are not allowed, because a sidecar can write the volume before the init containers finish.
  */
 export type InitFilling =
   | { readonly kind: 'left' | 'inMemory' | 'tooMany' }
@@ -134,8 +134,9 @@ export interface FillingSpec extends InitSpec {
 }
 
 /**
- * Returns whether `initFiles: Allow` would cover the files of a mount, or why not. Returns undefined unless the volume
- * is an `emptyDir` that an init container can write before the mount's container starts.
+ * Says whether `initFiles: Allow` would allow the files of a volume mount, and if not, why. The question only arises
+ * for an `emptyDir` that an init container can write before `container` starts. For any other volume, returns
+ * undefined.
  */
 export function findInitFilling(
   podSpec: FillingSpec | undefined,

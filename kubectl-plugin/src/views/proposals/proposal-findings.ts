@@ -50,12 +50,16 @@ export function hasVaried({ replaces = [] }: ReviewedPattern): boolean {
 export interface Amendments {
   /** Describes each thing that is added, such as "/usr/bin/sleep to container web". */
   readonly added: readonly string[];
-  /** Applies the changes to a proposal. It also works on a newer version of the proposal, as after a conflict. */
+  /**
+   * Returns the proposal with these amendments applied. After a write conflict, it can be called again with the newer
+   * version of the proposal.
+   */
   readonly apply: (object: KubeObject) => KubeObject;
 }
 
 /**
- * The paths that analyzing a container's image found and the proposal lacks, with the calls that the analysis found.
+ * What the analysis of a container's image adds to a proposal. `paths` has the programs that the proposal lacks, and
+ * `calls` says which program starts which.
  */
 export interface DraftAddition {
   readonly container: string;
