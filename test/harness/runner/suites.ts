@@ -46,7 +46,7 @@ export const SUITES: readonly Suite[] = [
   { name: 'applications', level: 'node', tier: 'by-name' },
   { name: 'kernel', level: 'node', tier: 'rest' },
   { name: 'runtime', level: 'node', tier: 'first' },
-  { name: 'cluster-agent', level: 'node', tier: 'rest' },
+  { name: 'cluster-agent', level: 'node', tier: 'by-name' },
   { name: 'truth', level: 'node', tier: 'rest' },
   { name: 'platforms', level: 'node', tier: 'rest' },
   { name: 'hardened', level: 'node', tier: 'by-name' },
