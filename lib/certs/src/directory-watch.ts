@@ -45,9 +45,9 @@ export function createDirectoryWatch(
         const identity = `${dev}:${ino}`;
         if (watched?.identity === identity || isClosed) return !isClosed;
         end();
-        // An event with the directory's own name means that the directory itself was deleted, and the watch is then
-        // dropped. `follow` recognizes a replaced directory by its inode number, which is not enough here, because a
-        // new directory can reuse that number.
+        // An event with the directory's own name means that the directory itself was deleted, so drop the watch. It is
+        // not enough that `follow` compares inode numbers. A new directory can reuse the old number, and would then
+        // never be watched.
         const watcher = watch(directory, { persistent: false }, (_kind, name) =>
           name === null || name === ownName ? lose() : onChange(name),
         );

@@ -9,8 +9,9 @@ import { createDirectoryWatch } from './directory-watch.ts';
  */
 const POLL_MS = 10_000;
 /**
- * The polling interval while the watch works and the files are valid. Polling still finds an expired certificate, and
- * changes behind a symbolic link to another directory.
+ * The polling interval while the directories are being watched and the files are valid. Polling is still needed,
+ * because the watch reports neither the expiry of a certificate, nor a change behind a symbolic link to another
+ * directory.
  */
 const FALLBACK_MS = 60_000;
 /**

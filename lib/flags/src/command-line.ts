@@ -64,7 +64,8 @@ export function parseFlags<Name extends string>(
     /** Returns the flag's value from the command line, or else from its variable, or else its default, or else ''. */
     text,
     /**
-     * Returns the flag's value as `convert` converts it. An error of `convert` gets the flag's name and value added.
+     * Returns the flag's value, converted by the given function. If that function throws, the flag's name and value are
+     * added to the error message.
      */
     parse,
     choice,

@@ -160,7 +160,7 @@ export function createApiClient(
   };
 }
 
-/** Wraps an error of `beforeSend`, so that it does not count as a connection error. */
+/** Wraps an error that the request's `beforeSend` callback threw, so that it is not mistaken for a connection error. */
 class NotSent extends Error {
   override readonly name = 'NotSent';
 }

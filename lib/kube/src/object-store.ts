@@ -62,7 +62,9 @@ interface Entry<Value> {
   readonly uid: string | undefined;
   readonly resourceVersion: string | undefined;
   readonly value: Value;
-  /** The keys under which each index lists this entry. An index that does not list the entry is left out. */
+  /**
+   * For each index of the store, the keys under which that index finds this object. Indexes without a key are left out.
+   */
   readonly names: readonly (readonly [index: string, names: readonly string[]])[];
 }
 

@@ -23,7 +23,10 @@ export class ContendedError extends Error {
 
 interface UpdateTarget {
   readonly client: ApiClient;
-  /** The object to update. If the reference names a subresource, the object is read and the subresource is written. */
+  /**
+   * The object to update. If the reference names a subresource such as `status`, the update reads the whole object, but
+   * writes only to that subresource.
+   */
   readonly reference: ObjectReference;
   /** A cached copy of the object. If it is given, the first attempt uses the copy instead of reading the object. */
   readonly known?: KubeObject;

@@ -19,7 +19,10 @@ export const MAX_CONNECTIONS = 32;
 
 /** The API server's address, the client's credentials, and the shared connections. */
 export interface PooledConfig {
-  /** The configuration of the client library. Typed clients from `config.makeApiClient()` share the connections too. */
+  /**
+   * The configuration for `@kubernetes/client-node`. All clients that `config.makeApiClient()` creates use the shared
+   * pool of connections.
+   */
   readonly config: KubeConfig;
   readonly tokens: TokenFile;
   /** Closes all connections. No request may follow. */

@@ -92,7 +92,10 @@ export interface ReflectorOptions<Value, IndexName extends string> extends Watch
 
 interface StreamedList<Value> {
   readonly objects: Map<string, PreparedObject<Value>>;
-  /** The timer that aborts `signal` if the list stalls. Only the objects of the initial list restart the timer. */
+  /**
+   * The timer that aborts `signal` if the server stops sending the initial list. Each object of that list restarts the
+   * timer, but other watch events do not.
+   */
   readonly silence: NodeJS.Timeout;
   readonly signal: AbortSignal;
 }
@@ -126,7 +129,8 @@ export function createReflector<Value, IndexName extends string = never>(
   /** The resource version up to which the store is current, or undefined if the objects must be listed again. */
   let resourceVersion: string | undefined;
   /**
-   * The resource version that the store had when a new list became necessary. It shows whether the new list is older.
+   * The resource version that the store had before the objects had to be listed again. If the new list has a lower
+   * version, the server has gone back in time, as it does after a restore of etcd.
    */
   let previousVersion: string | undefined;
   let listsAsWatch = options.initial !== 'list';
@@ -192,9 +196,9 @@ export function createReflector<Value, IndexName extends string = never>(
     };
     let collecting = streamed?.objects;
     /**
-     * Whether all events so far were ADDED, as those of the initial list are. Only such events restart the timer that
-     * detects a stalled list. Otherwise ordinary changes would keep restarting it, even if the bookmark that ends the
-     * list never arrives.
+     * Whether the watch has delivered only ADDED events so far, and so may still be sending the initial list. The timer
+     * that detects a stalled list is restarted only while this is true. Otherwise ordinary changes would keep
+     * restarting the timer, and the reflector could wait for ever for the bookmark that ends the list.
      */
     let isInitial = true;
     const signal =
@@ -330,8 +334,8 @@ function isNotServed(error: unknown): boolean {
 }
 
 /**
- * Returns whether the server is overloaded or refuses connections. Falling back to a list in pages would then fail too,
- * and would cost the server more.
+ * Returns whether the API server is overloaded or refuses connections. After such an error, the reflector does not fall
+ * back from a streamed list to a paged list, which would fail too and would put more load on the server.
  */
 function isOverloadedOrDown(error: unknown): boolean {
   return (error instanceof ApiError && error.code === 429) || isRefusedConnection(error);

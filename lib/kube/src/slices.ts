@@ -18,8 +18,9 @@ const computations = new Set<Computation>();
 let isRunning = false;
 
 /**
- * Runs a generator to its end in time slices, and resolves with its return value or rejects with its error. If no other
- * computation is running, the first slice runs synchronously, inside this call.
+ * Runs a generator to its end, and pauses it regularly so that it does not block the event loop. Resolves with the
+ * generator's return value, or rejects with its error. If no other generator is running, this one starts synchronously,
+ * inside this call.
  */
 export function runInSlices<Result>(steps: Steps<Result>): Promise<Result> {
   const { promise, resolve, reject } = Promise.withResolvers<Result>();

@@ -102,7 +102,7 @@ export function createWorkQueue(options: WorkQueueOptions): WorkQueue {
   /** The time since which each key has been waiting or running without interruption. */
   const activeSinceMs = new Map<string, number>();
   const delays = new Map<string, Delay>();
-  /** The keys that started within the last `minIntervalMs`, and so must not start again yet. */
+  /** The keys for which `process` has started within the last `minIntervalMs`. They must not be processed again yet. */
   const throttled = new Map<string, NodeJS.Timeout>();
   /** The promises that calls of `flush` wait for. Each is resolved when `process` has next run for its key. */
   const flushes = new Map<string, PromiseWithResolvers<undefined>>();
@@ -123,8 +123,8 @@ export function createWorkQueue(options: WorkQueueOptions): WorkQueue {
     const now = performance.now();
     const previous = delays.get(key);
     const latestMs = Math.min(now + maxMs, previous?.latestMs ?? Infinity);
-    // If the key is already delayed, the earlier of the two times normally wins. Only a call of `addDebounced`, where
-    // `quietMs < maxMs`, may move the key to a later time.
+    // If the key is already delayed, keep the earlier of the old and the new due time. The exception is a call of
+    // `addDebounced` (recognized by `quietMs < maxMs`), which may postpone the key until `latestMs`.
     const limitMs = quietMs < maxMs ? latestMs : Math.min(latestMs, previous?.dueMs ?? Infinity);
     const dueMs = Math.min(now + quietMs, limitMs);
     if (previous?.dueMs === dueMs && previous.latestMs === latestMs) return;

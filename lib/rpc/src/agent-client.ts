@@ -24,13 +24,13 @@ const CALL_MS = 10_000;
 /** The most pages that the client reads of one list. No node has this many, so an agent that sends more is faulty. */
 const MAX_PAGES = 1_000;
 /**
- * The greatest age of a connection on which a new Watch call is started. An older connection is replaced first. The
- * agent ends a watch after at most 27.5 minutes, and closes a connection with all its calls after 31.5 minutes at the
- * earliest. With this limit, a watch therefore ends normally before its connection is closed.
+ * A connection that is older than this is replaced before a new Watch call starts. The agent ends each watch within
+ * 27.5 minutes, and cuts off a connection after 31.5 minutes at the earliest. A watch that starts on a young connection
+ * therefore ends normally before the connection is cut off.
  */
 const MAX_AGE_FOR_WATCH_MS = 120_000;
 /**
- * The time for which processing the agents' reports may occupy the event loop before other work runs. Computing one
+ * How long the controller may process agents' reports before it lets other work use the event loop. Computing one
  * policy's status in a large cluster takes about as long, so reports and statuses get similar shares of the processor.
  */
 const REPORT_SLICE_MS = 50;
@@ -192,7 +192,8 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
   return {
     watch: (watchOptions) => watchAgent({ agent, open: openWatch, decode, renew: disconnect }, watchOptions),
     async acknowledge(acknowledgement) {
-      // An acknowledgement lets the agent send more reports, so first process the reports that have already arrived.
+      // Confirming reports to the agent allows it to send more. Wait for the reports that have already arrived to be
+      // processed first, so that they do not pile up.
       await paceReports();
       return await call(observerMethods.acknowledge, acknowledgement);
     },

@@ -32,7 +32,8 @@ export class AgentCredentials extends ChannelCredentials {
   }
 
   /**
-   * Destroys all sockets at once. Only closing the channel would wait for open calls and for an agent that may hang.
+   * Destroys all sockets at once. Closing the gRPC channel is not enough, because that waits for open calls, and an
+   * agent that hangs never ends them.
    */
   destroyConnections(): void {
     this.#isDestroyed = true;

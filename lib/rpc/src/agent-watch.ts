@@ -23,14 +23,20 @@ const SILENCE_MS = 90_000;
  * report. Otherwise the agent could close the whole connection, as it does when a client reads nothing for a minute.
  */
 const MAX_UNREAD_MS = 5_000;
-/** Limits the concurrent attempts to connect. All watches share this limit, because they share one event loop. */
+/**
+ * Limits how many connections to agents are being opened at the same time. The watches of all agents share this limit,
+ * because they compete for the same event loop.
+ */
 const TURNS = new ConnectionQueue();
 
 export interface WatchOptions {
   /** The saved positions in the agent's reports from which to resume. By default, the watch starts at the beginning. */
   readonly cursors?: Partial<WatchCursors>;
   readonly signal: AbortSignal;
-  /** If set, the agent may send a {@link PolicySummary}, which is mainly a hash, instead of listing every policy. */
+  /**
+   * If this is set, the agent need not list the state of every policy. It may send a {@link PolicySummary} instead, in
+   * which one hash stands for all the policies that are ready.
+   */
   readonly summaries?: {
     readonly salt: string;
     /**
@@ -89,8 +95,8 @@ export async function* watchAgent<Message>(
   let pagesFirst = false;
   /**
    * Whether the next Watch call must wait in the queue that limits concurrent attempts to connect. After a call that
-   * ended normally, the next call skips the queue, because the controller still treats the agent's last report as
-   * current.
+   * ended normally, the next call skips the queue. The controller still treats the agent's last report as current in
+   * that case, so a long wait would hide changes on the node.
    */
   let needsTurn = true;
   const isOver = (): boolean => signal.aborted;
@@ -124,8 +130,9 @@ export async function* watchAgent<Message>(
         const wasCancelled = yield* handOver(report, cancel);
         cursors = advance(cursors, report);
         if (wasCancelled) {
-          // The call was cancelled because the caller took too long over a report. That can happen to the watches of
-          // many agents at once, and each then opens a new connection, so the next attempt must wait in the queue.
+          // The Watch call was cancelled because the controller took too long to process a report. That can happen for
+          // many agents at once. Make the next attempt wait in the connection queue, so that they do not all reconnect
+          // at once.
           needsTurn = true;
           waitMs = 0;
           break;

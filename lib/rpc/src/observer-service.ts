@@ -28,8 +28,8 @@ export interface Acknowledgement {
   readonly violations?: Cursor;
   readonly observations?: Cursor;
   /**
-   * The number of further reports with violations or learned programs that the agent may send. It replaces the agent's
-   * remaining allowance, which {@link WatchRequest.credit} set at the start.
+   * The number of further reports with violations or learned programs that the agent may send. The number replaces
+   * whatever is left of the previous limit, and is not added to it. {@link WatchRequest.credit} sets the first limit.
    */
   readonly credit?: number;
 }

@@ -7,7 +7,7 @@ import { nameOfNumber, wireText } from './message-codec.ts';
 import { versionFromWire, versionToWire } from './policy-version.ts';
 import type { PolicySummary, ReportedPolicy } from './reported.ts';
 
-/** The states of a policy, indexed by their numbers in the protobuf enum, as in `MODES`. 0 means unspecified. */
+/** The states of a policy. The index of each is its number in the protobuf enum. The same holds for `MODES`. */
 const STATES = ['unknown', 'ready', 'error', 'retained'] as const;
 const MODES = ['unknown', 'monitor', 'protect'] as const;
 

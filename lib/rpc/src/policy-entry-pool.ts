@@ -4,9 +4,15 @@
 
 import type { ReportedPolicy } from './reported.ts';
 
-/** When the cache has this many entries, a new cache is started. Only the previous cache is kept besides it. */
+/**
+ * The most policy states in the cache. When the cache is full, a new one is started. The full cache stays in use until
+ * the new one is full too.
+ */
 const MAX_ENTRIES = 32_768;
-/** Longer entries are not cached, because they contain an error message, which differs between nodes. */
+/**
+ * The size limit for a cached policy state. A longer state contains an error message that differs between nodes, so
+ * caching it would not help.
+ */
 const MAX_ENTRY_BYTES = 512;
 /** The number of pages that are cached. A further page replaces the oldest page. */
 const MAX_PAGES = 64;
@@ -19,8 +25,8 @@ const MAX_PAGE_BYTES = 65_536;
 export type PolicyEntry = readonly [key: string, policy: ReportedPolicy];
 
 /**
- * The part of an agent's page of policy states that can be equal on many nodes. That is everything except the cursor at
- * the start of the page.
+ * The content of one page of the policy states that an agent reports. The page's cursor is left out, so that the
+ * content can be equal on many nodes, and can be cached.
  */
 export interface PolicyPageEntries {
   readonly policies: ReadonlyMap<string, ReportedPolicy>;
@@ -29,7 +35,10 @@ export interface PolicyPageEntries {
 }
 
 export interface PolicyEntryPool {
-  /** Returns the cached entry for these bytes, or calls `read` to decode it. `read` returns undefined to drop it. */
+  /**
+   * Returns the cached policy state for these encoded bytes, or else calls `read` to decode them. If `read` returns
+   * undefined, the result is undefined too.
+   */
   take(bytes: string, read: () => PolicyEntry | undefined): PolicyEntry | undefined;
   /** Returns the cached page for these bytes, or calls `read` to decode it. */
   takePage(bytes: Uint8Array, read: () => PolicyPageEntries): PolicyPageEntries;

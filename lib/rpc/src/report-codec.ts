@@ -69,9 +69,9 @@ const ENTRY_FIELD = 3;
 /** The protobuf field numbers of `violations`, `observations` and `summary` in a Report. */
 const OTHER_PAGE_FIELDS: ReadonlySet<number> = new Set([3, 4, 5]);
 /**
- * The most protobuf fields that the lists in one report may have in total. Without this limit, a small message could
- * use up much memory, because two encoded bytes can decode to an entry of hundreds of bytes. One page of a list from a
- * correct agent has about a tenth as many fields.
+ * The most protobuf fields that the lists in one report from an agent may have in total. Without this limit, a small
+ * message could use up much memory, because two encoded bytes can decode to an object of hundreds of bytes. A correct
+ * agent sends about 1,000 fields in one page of a list.
  */
 const MAX_PAGE_FIELDS = 10_000;
 
@@ -143,8 +143,9 @@ function readPolicies(page: Buffer, pool: PolicyEntryPool, before: number): Repo
 }
 
 /**
- * Decodes the policy states of a page one by one, so that each can come from the cache. `policiesCodec` can decode a
- * single entry, because the bytes of one protobuf field are themselves a valid message.
+ * Decodes one page of the policy states that an agent reports. Each state is decoded separately, so that an equal state
+ * can be taken from the cache `pool`. `policiesCodec` is made for whole pages, but can decode a single state too,
+ * because the bytes of one protobuf field are themselves a valid message.
  */
 function readEntries(page: Buffer, pool: PolicyEntryPool): PolicyPageEntries {
   const others: Uint8Array[] = [];

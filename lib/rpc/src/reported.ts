@@ -23,13 +23,13 @@ export interface WatchCursors {
 
 export interface WatchRequest extends WatchCursors {
   /**
-   * If set, the agent may send a {@link PolicySummary} instead of listing every policy. With `pagesFirst`, the agent
-   * lists the policies until the client is up to date, and only then sends summaries.
+   * If this is set, the agent need not list the state of every policy, and may send a short {@link PolicySummary}
+   * instead. If `pagesFirst` is true, the agent sends summaries only after the client has received the full list.
    */
   readonly summaries?: { readonly salt: string; readonly pagesFirst: boolean };
   /**
-   * Asks the agent to include in each policy's digest whether the policy applies to pods that do not name it, for
-   * example through `binding.allPods`.
+   * Asks the agent to make each policy's digest also cover how the policy is bound: whether it applies to pods that do
+   * not name it in a label, for example through `binding.allPods`.
    */
   readonly withRoles?: true;
   /**
@@ -83,8 +83,8 @@ export const FEATURES: readonly string[] = [
 export interface ReportedPolicy extends PolicyFacts {
   readonly paths: number;
   /**
-   * The policy's `UID/GENERATION`. It replaces the digest if the agent has not loaded the policy into the kernel
-   * because no pod on the node needs it.
+   * The policy's `UID/GENERATION`. An agent does not load a policy into the kernel if no pod on its node needs it. For
+   * such a policy, the agent reports this value instead of a digest of the rules.
    */
   readonly revision?: string;
 }
@@ -106,7 +106,7 @@ export interface ReportedEntry<T> {
 }
 
 export interface ReportedPage<T> {
-  /** The position of the last entry of this page in the agent's sequence. */
+  /** The position of this page's last entry in the agent's log of violations or learned programs. */
   readonly cursor: Cursor;
   /**
    * True if the agent could not resume at the position that the client asked for. That happens when the agent has
@@ -135,9 +135,9 @@ export interface ReportedPolicies {
 }
 
 /**
- * A short form of the state of all policies on a node. The policies that are ready are represented only by one hash,
- * `version`. All other policies are listed in the field `exceptions`, which has nothing to do with a policy's
- * `spec.exceptions`.
+ * A short form of the state of all policies on a node. One hash, `version`, stands for all the policies that are ready.
+ * The other policies are listed in the field `exceptions`. Despite its name, that field has nothing to do with a
+ * policy's `spec.exceptions`.
  */
 export interface PolicySummary {
   readonly cursor: Cursor;
@@ -146,8 +146,9 @@ export interface PolicySummary {
   /** The policies that `version` does not cover, keyed by `namespace/name`. */
   readonly exceptions: ReadonlyMap<string, ReportedPolicy>;
   /**
-   * If true, `version` covers only the policies that no pod of the node needs, and hashes their `revision`. The
-   * policies that are loaded into the kernel are then listed in `exceptions`.
+   * If true, the hash `version` covers only the policies that no pod of the node needs, and is computed from their
+   * `UID/GENERATION`. The policies that are loaded into the kernel are then listed one by one in the field
+   * `exceptions`.
    */
   readonly byRevision?: true;
 }
@@ -176,8 +177,8 @@ export interface ReportedContainer {
   readonly cgroupId: bigint;
   readonly state: ReportedContainerState;
   /**
-   * The `namespace/name` of the policy that the pod's label names, or of the namespace's default policy if that applies
-   * instead. It is empty if there is neither.
+   * The `namespace/name` of the policy that the pod's label names. For a pod without that label, it is the policy with
+   * `binding.namespaceDefault`. It is empty if there is neither.
    */
   readonly policyName: string;
   readonly listed: boolean;
@@ -196,8 +197,8 @@ export interface ReportedContainer {
   /** The id that the container's cgroup directory has at the time of the request, or 0 if the directory is missing. */
   readonly presentCgroupId: bigint;
   /**
-   * The policies that apply in addition to `policyName` because they cover all pods, such as a cluster policy. One of
-   * them may have the same `slot` as the container itself.
+   * The policies that apply to the container in addition to `policyName`, because they apply to all pods. A cluster
+   * policy is an example. One of these policies may use the container's own entry (`slot`) in the kernel's map.
    */
   readonly allPodsPolicies: readonly Pick<
     ReportedContainer,
@@ -206,15 +207,16 @@ export interface ReportedContainer {
 }
 
 /**
- * A container's entry (slot) in the BPF map `containers`, as read back from the kernel. The agent finds the entry
- * through the kernel's index of cgroups, or by the cgroup id that the entry itself holds.
+ * What the kernel has stored about one container, as read back from the BPF map `containers`. `slot` is the container's
+ * index in that map. The agent finds the entry through the BPF map `cgroups`, or by the cgroup id that the entry itself
+ * holds.
  */
 export interface ReportedBinding {
   readonly cgroupId: bigint;
   readonly slot: number;
   /** Whether the kernel's index of cgroups points to this entry. */
   readonly indexed: boolean;
-  /** The cgroup id that is stored in the entry itself, or 0 if there is none. */
+  /** The cgroup id that is stored in the container's entry in the BPF map `containers`, or 0 if there is none. */
   readonly slotCgroupId: bigint;
   readonly generation: number;
   /** The container's mount namespace, or 0 if the kernel does not compare mount namespaces for this container. */
@@ -227,8 +229,8 @@ export interface ReportedBinding {
    */
   readonly mode: PolicyMode | 'unknown';
   /**
-   * Whether the kernel's index of mount namespaces points to this entry. It is also true if the container uses the
-   * host's mount namespace, or if the entry names no mount namespace.
+   * Whether the BPF map of mount namespaces leads to this container's entry in the map `containers`. It is also true if
+   * there is nothing to look up, because the container uses the host's mount namespace or the entry names none.
    */
   readonly namespaceIndexed: boolean;
   /** The entries for the container's other policies, in the order in which the kernel checks them. */

@@ -6,9 +6,11 @@ import type { InvalidOtlpOptions, OtlpOptions } from './otlp-options.ts';
 import { createTlsFromFiles, type TlsSource, type TlsFiles } from './tls-source.ts';
 
 export interface CollectorExport {
-  /** The exporter, or undefined if an invalid setting has disabled the export. */
+  /**
+   * The exporter of log records. It is undefined if an invalid flag or environment variable has disabled the export.
+   */
   readonly exporter: LogExport | undefined;
-  /** Returns whether a setting is invalid, or no valid certificate files have been read yet. */
+  /** Returns whether a flag or variable of the export is invalid, or no valid certificate files have been read yet. */
   readonly isMisconfigured: () => boolean;
   /** Tries for at most `timeoutMs` to send the queued records, and then ends the export. */
   stop(timeoutMs: number): Promise<void>;

@@ -97,8 +97,9 @@ function tunnelOptions({ username, password }: URL, address: string): Record<str
 }
 
 /**
- * Waits until the channel has connected or failed, so that the caller knows whether a request may have been sent. The
- * call's own status does not show that: it is UNAVAILABLE both without a connection and if the connection broke later.
+ * Waits until the gRPC channel has connected, or has failed to connect. After a failed request, this tells whether the
+ * collector may have received it. The gRPC status cannot tell that, because it is UNAVAILABLE both if there never was a
+ * connection and if the connection broke later.
  */
 async function connect(client: Client, deadline: number): Promise<'ready' | 'failed' | 'timed out'> {
   const channel = client.getChannel();

@@ -26,7 +26,10 @@ export interface OtlpOptions extends OtelSettings {
   readonly isTlsByPort?: true;
   /** The URL of the HTTP proxy. It may contain a password. */
   readonly proxy?: string;
-  /** Whether unconfirmed records are sent again. The default is `at-least-once`. */
+  /**
+   * Whether log records are sent again if the collector has not confirmed them. With `at-least-once`, the default, they
+   * are.
+   */
   readonly delivery?: Delivery;
   readonly protocol: OtlpProtocol;
   readonly caFile?: string;

@@ -5,8 +5,9 @@ import { isObject } from '../schema/validators.ts';
 export const INVALID_POLICY = 'InvalidPolicy';
 
 /**
- * Returns an `Acceptance` if a policy's status shows that the controller has read the given generation and found it
- * valid. Otherwise returns undefined. Only a few fields of the status are read, because its violations can be large.
+ * Checks whether the controller has read the given generation of a policy and found it valid. Returns an `Acceptance`
+ * if the policy's status shows that, and undefined otherwise. The function does not parse the whole status, because its
+ * list of violations can be large.
  */
 export function readAcceptance(status: unknown, generation: number | undefined): Acceptance | undefined {
   if (!isObject(status) || generation === undefined || status['observedGeneration'] !== generation)

@@ -60,18 +60,19 @@ export interface StatusInput {
   readonly allPodsSupersededBy?: string | undefined;
   readonly batches: readonly ViolationLogBatch[];
   /**
-   * Entries to add to `status.lostEvidence` that the status itself does not reveal. They report violations that were
-   * lost because the status could not be written, and edits that made the rules stricter.
+   * Further entries for `status.lostEvidence`, the field that says when violations may have been missed. The caller
+   * supplies them for two cases that the status does not reveal: violations were lost because the status could not be
+   * written, or an edit made the rules stricter.
    */
   readonly unrecorded?: readonly LostEvidence[];
   /**
-   * The nodes that have an agent. The status remembers how far it has read each node's violation log. If it has no room
-   * for all of those positions, it drops those of other nodes first.
+   * The nodes that have an agent. The status stores how far it has read each node's violation log. If there is no room
+   * for all these positions, the positions of nodes without an agent are dropped first.
    */
   readonly nodeNames?: Iterable<string>;
   /**
-   * The nodes that may still send violations. If this is set, the status forgets how far it has read the violation logs
-   * of all other nodes, as soon as it merges the next violation.
+   * The nodes that may still send violations. The status stores how far it has read each node's violation log. If this
+   * field is set, the status drops the positions of all other nodes when it merges the next violation.
    */
   readonly recentNodes?: RecentNodes | undefined;
   readonly requests: readonly AcknowledgementRequest[];
@@ -140,7 +141,10 @@ export function policyStatus(input: StatusInput): StatusOutcome {
   };
 }
 
-/** Returns the previous status with `observedRules` and `observedTemporaryExceptions` updated to the current spec. */
+/**
+ * Returns the previous status, updated to say which rules and temporary exceptions the controller has now seen. The
+ * fields `observedRules` and `observedTemporaryExceptions` hold their digests.
+ */
 function withObservedVersion(input: StatusInput): WorkloadPolicyStatus {
   const { reading, generation, before, verdicts, previousSpec } = input;
   const { observedRules: _previous, ...others } = before;

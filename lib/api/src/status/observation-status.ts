@@ -45,11 +45,13 @@ type ProposalStatus = NonNullable<WorkloadPolicyProposal['status']>;
 const NO_STATUS: ProposalStatus = { observations: [], conditions: [], mergedFrom: [] };
 
 /**
- * Merges the agents' observations into a proposal's status, and counts each entry only once. If an observed path does
- * not fit into the proposal, the condition `Full` is set, and that observation is the first to be dropped.
+ * Merges the execs that agents observed during learning into a proposal's status, and counts each exec only once. If a
+ * path does not fit into the proposal's spec, the condition `Full` is set. If the status is full too, it drops such
+ * paths first.
  * @param now the current time, in RFC 3339 format
- * @param hasAgent whether a node has an agent. An agent keeps observations only while it runs. So the status forgets
- * how far it has read from a node without an agent, unless `batches` still has entries from that node.
+ * @param hasAgent whether a node has an agent. The status stores how far it has read each node's observations. These
+ * are lost when the agent ends, so the position of a node without an agent is dropped, unless `batches` still has
+ * entries from that node.
  */
 export function proposalStatus(
   { spec, status: before = NO_STATUS }: Pick<WorkloadPolicyProposal, 'spec' | 'status'>,

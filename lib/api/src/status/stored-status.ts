@@ -31,7 +31,10 @@ export interface StoredStatus {
   readonly status: WorkloadPolicyStatus;
   /** The violation records that could not be parsed, by the list in which they were found. */
   readonly unreadable: Readonly<Partial<Record<RecordList, readonly unknown[]>>>;
-  /** The parse error, if writing `status` back would lose counts or violation records. */
+  /**
+   * The error from parsing the stored status. It is set only if the unparsed part holds counts or violation records
+   * that would be lost by writing `status` back.
+   */
   readonly problem?: string;
 }
 

@@ -23,9 +23,9 @@ export interface EnforcementFacts {
   /** The reason why none of the nodes that the pod selects can have an agent. Used only if the pod has no node. */
   readonly selectedExclusion?: string | undefined;
   /**
-   * The containers that the caller asks about. If an edit changes only exceptions for other containers, these
-   * containers stay confirmed. Without this list, they count as not confirmed after every edit, until the node reports
-   * it.
+   * The containers whose enforcement is being checked. An edit that changes only exceptions for other containers does
+   * not make these containers "not confirmed". If this list is omitted, every edit counts as not confirmed until the
+   * node reports the new rules.
    */
   readonly subjects?: readonly ExceptionSubject[];
   /**
@@ -39,18 +39,18 @@ export interface EnforcementFacts {
 
 interface PodNode {
   readonly name: string;
-  /** Whether the node has a ready agent. It is undefined if the user may not list the agents. */
+  /** Whether the node has a ready agent. It is undefined if the user has no permission to list the agents' pods. */
   readonly hasReadyAgent: boolean | undefined;
   /** Whether the node has an agent that is not ready. Its kernel may then still enforce a deleted policy. */
   readonly isAgentDown?: boolean | undefined;
   /**
-   * The reason why the node cannot have an agent. Only a caller that watches the nodes sets it. Otherwise the reason is
-   * taken from the statuses of the policies.
+   * The reason why the node cannot have an agent, such as `Windows`. Only code that watches the Node objects sets this
+   * field. If the field is not set, the reason is taken from the statuses of the policies.
    */
   readonly exclusion?: string | undefined;
   /**
-   * Returns the state of a policy on this node. Only a caller that talks to the agents sets it. Otherwise the state is
-   * taken from the policy's status.
+   * Returns the state of a policy on this node, as the node's agent reports it. Only code that is connected to the
+   * agents sets this function. If it is not set, the state is taken from the policy's status.
    */
   readonly verdictOf?: (policy: WorkloadPolicy) => NodeVerdict;
 }
@@ -92,8 +92,8 @@ export function findEnforcementProblem(
 }
 
 /**
- * Returns a problem if no policy's status includes the pod's node yet, and the user may not list the agents. In that
- * case nothing shows that the node has an agent at all.
+ * Returns a problem if nothing shows that the pod's node has an agent at all. That is the case if no policy's status
+ * includes the node yet, and the user has no permission to list the agents' pods.
  */
 function findNewNodeProblem(
   node: PodNode | undefined,
@@ -115,7 +115,8 @@ function findReportedProblem(
   if (node !== undefined && node.hasReadyAgent !== true && isListedAsUnreachable(node.name, policies))
     return { ...notConfirmed(UNREACHABLE.message), isUnreachable: true };
   if (node?.hasReadyAgent === false) {
-    // A status lists only a limited number of nodes, so this node may be unreachable without being listed.
+    // A status has room for only a limited number of nodes. If a list is truncated and names only unreachable nodes,
+    // this node is probably unreachable too, so report that as the cause.
     const cause = policies
       .map(({ status }) => findTruncationProblem(status))
       .find((each) => each?.isUnreachable);
@@ -133,8 +134,9 @@ function findReportedProblem(
 }
 
 /**
- * Returns a problem if the pod's node cannot have an agent. The status of any policy with pods on that node can show
- * this, so `policies` may include policies that do not apply to the pod.
+ * Returns a problem if the pod's node cannot have an agent, for example because it is a Windows node.
+ * @param policies the policies whose statuses are searched for the node. They need not apply to this pod, because any
+ * policy with a pod on that node can list the node.
  */
 export function findExclusionProblem(
   { node, outage, selectedExclusion }: EnforcementFacts,
@@ -170,9 +172,11 @@ export function findFormerProblem(facts: EnforcementFacts): EnforcementProblem |
 }
 
 /**
- * Whether some node may still apply the policy to all pods of the namespace, whatever the current spec says. An edit
- * may have removed `binding.allPods`, so this holds for an edited policy until all nodes have confirmed the edit,
- * unless the policy is for one workload. It also holds if the policy's `binding` cannot be parsed.
+ * Whether some node may still enforce this policy for all pods of the namespace, even if the current spec does not ask
+ * for that. There are two such cases:
+ * - The last edit has not reached all nodes, and may have removed `binding.allPods`. A policy that is written for one
+ *   workload is assumed never to have had that field.
+ * - The policy's `binding` cannot be parsed.
  */
 export function mayHaveApplied(policy: WorkloadPolicy): boolean {
   const { metadata, spec, status } = policy;
@@ -258,9 +262,10 @@ function problemFromIssue(
 }
 
 /**
- * Returns a problem if a status does not prove that this node is ready. A status lists only the nodes that are not
- * ready, so a node's absence proves nothing if a list is truncated. A node that has just got an agent, but that the
- * status still lists as unable to have one, is not confirmed either.
+ * Returns a problem if a policy's status leaves open whether this node has loaded the policy. The status names only the
+ * nodes that are not ready, so a node that is not named normally counts as ready. That does not hold if a list of nodes
+ * was truncated. It is also a problem if the status still says that this node cannot have an agent, because the node's
+ * new agent has then not reported yet.
  */
 function problemFromNodeLists(status: WorkloadPolicyStatus, node: PodNode): EnforcementProblem | undefined {
   const truncation = findTruncationProblem(status);

@@ -1,8 +1,8 @@
-// Writes and reads the excluded nodes in a policy's status. These are nodes that run pods of the policy but cannot have
-// an agent. For a user who may not list nodes, the status is the only source of this information.
-// Plugins up to 0.3.0 show a pod as protected unless the status lists its node as not ready, or counts more such nodes
-// than it can list. For those plugins, the excluded nodes are repeated in `nodesTransitioning` and, if that list
-// overflows, in `transitioningNodes`. This does not affect the policy's phase.
+// Writes and reads the "excluded" nodes in a policy's status. These nodes run pods of the policy but cannot have an
+// agent. A user who has no permission to list nodes can learn about them only from the status.
+// Plugins up to 0.3.0 do not know about excluded nodes, and would show the pods on them as protected. To prevent that,
+// the status also lists these nodes in `nodesTransitioning`, as if they were still loading the policy. If that list
+// overflows, they are counted in `transitioningNodes` too. This does not affect the policy's phase.
 
 import { describeExclusion, type ExclusionReason } from './agent-placement.ts';
 import { compareText } from '../../base/text-order.ts';
@@ -15,8 +15,8 @@ import {
 import { MORE_NODES } from './node-status.ts';
 
 /**
- * Returns the status with the given nodes listed as unable to have an agent. The other node fields of `status` must be
- * newly computed, because these nodes are also added to `nodesTransitioning`.
+ * Returns the status with the given nodes listed as unable to have an agent. For old plugins, it also adds these nodes
+ * to `nodesTransitioning`. Pass a status whose node lists were just computed, so that no node is added twice.
  */
 export function withExcludedNodes(
   status: WorkloadPolicyStatus,
@@ -51,8 +51,8 @@ function repeatAsTransitioning(
 }
 
 /**
- * Returns the number of transitioning nodes. Unlike `status.transitioningNodes`, it never includes nodes that cannot
- * have an agent.
+ * Returns the number of nodes that have neither confirmed the policy nor failed to load it. `status.transitioningNodes`
+ * can be higher, because it may also count nodes that cannot have an agent.
  */
 export function countTransitioning(status: WorkloadPolicyStatus): number {
   if (status.excludedNodes === undefined) return status.transitioningNodes;

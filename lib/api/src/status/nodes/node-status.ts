@@ -74,9 +74,10 @@ export const UNREACHABLE: NodeVerdict = {
 };
 
 /**
- * Returns a node's state with the message "the node is unreachable". The node may still run pods of the policy, such as
- * a DaemonSet's, so it must keep the policy from becoming `Ready`. That is why only a `Missing` node gets the reason
- * `Unreachable`: the phase of a policy ignores a `Transitioning` node with that reason.
+ * Returns the state of a policy on a node, with its message replaced by "the node is unreachable". This node may still
+ * run pods of the policy, such as a DaemonSet's pods, so it must keep the policy from becoming `Ready`. A node with the
+ * code `Transitioning` and the reason `Unreachable` would not do that, because the policy's phase ignores such nodes.
+ * The reason is therefore set only if the code is `Missing`.
  */
 export function withUnreachableCause({ code }: NodeVerdict): NodeVerdict {
   return code === 'Missing' ? { ...UNREACHABLE, code } : { code, message: UNREACHABLE.message };
@@ -134,17 +135,18 @@ function readyVerdict(wanted: WantedPolicy, policy: PolicyFacts): NodeVerdict {
 }
 
 /**
- * Whether a node's agent is working, and merely has not loaded the current version of the policy yet. This is
- * recognized by the message, which is the same in all releases. The status has no `reason` for this common case,
- * because after a rollback, the controller of 0.2.0 would discard every status with that field.
+ * Whether a node's agent is working, and merely has not loaded the current version of the policy yet. The function
+ * recognizes this case by its message, which is the same in all releases. The controller writes no `reason` for this
+ * common case, because version 0.2.0 discards any status that has that field, which would matter after a rollback.
  */
 export function isLoading({ code, message = NOT_LOADED }: Pick<NodeIssue, 'code' | 'message'>): boolean {
   return code === 'Transitioning' && (message === NOT_LOADED || message.startsWith('the node has '));
 }
 
 /**
- * Returns the number of unreachable nodes of a policy in the phase `Ready`, or 0 in any other phase. A policy becomes
- * `Ready` without unreachable nodes, so in that phase they are the only nodes that have not confirmed it.
+ * Returns the number of unreachable nodes in a policy's status, if the policy's phase is `Ready`. Returns 0 in any
+ * other phase. A policy does not wait for unreachable nodes to become `Ready`, so in that phase, every node that has
+ * not confirmed the policy is unreachable.
  */
 export function countLost(
   status: Pick<WorkloadPolicyStatus, 'phase' | 'totalNodes' | 'successfulNodes'>,

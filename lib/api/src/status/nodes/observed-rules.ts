@@ -1,8 +1,8 @@
 /**
- * A digest of a policy's rules, and of each of its exceptions, as stored in `status.observedRules`.
- * Many workloads share one policy, and most edits only change an exception for one of them. With this summary, the
- * other workloads stay confirmed while such an edit reaches the nodes. A policy without exceptions stores no summary,
- * because the controller of 0.2.0 discards a status with an unknown field.
+ * Writes and reads `status.observedRules`, which holds digests of a policy's rules and of each of its exceptions. Many
+ * workloads share one policy, and most edits only change an exception for one of them. The digests show that the other
+ * workloads are not affected, so they do not become "not confirmed" while the edit reaches the nodes. A policy without
+ * exceptions omits the field, because the controller of 0.2.0 discards a status with an unknown field.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -23,8 +23,10 @@ type ObservedException = Summary['exceptions'][number];
 const summaries = new WeakMap<WorkloadPolicySpec, Summary>();
 
 /**
- * Returns `status.observedRules` for a spec, or undefined if the spec has no exceptions or too many for a status.
- * @param previous the spec that some nodes still have, if it {@link differsOnlyInExceptions}
+ * Returns `status.observedRules`, which holds digests of a policy's rules and of each of its exceptions. Returns
+ * undefined if the policy has no exceptions, or more than `MAX_OBSERVED_EXCEPTIONS`.
+ * @param previous the earlier spec that some nodes still enforce. Pass it only if it differs from `spec` in nothing but
+ * its exceptions.
  */
 export function toObservedRules(
   spec: WorkloadPolicySpec,
@@ -45,8 +47,9 @@ export function differsOnlyInExceptions(one: WorkloadPolicySpec, other: Workload
 }
 
 /**
- * Whether the last edit of a policy left the exceptions of the given containers unchanged. If so, a node that still has
- * the previous exceptions (reason `PreviousExceptions`) already enforces their current rules.
+ * Whether the last edit of a policy left unchanged the exceptions that apply to the containers in `subjects`. It is
+ * used for a node that lags behind only in the policy's exceptions (reason `PreviousExceptions`). If the result is
+ * true, that node already enforces the current rules for these containers.
  */
 export function isUntouchedOnLateNode(
   { spec, status }: WorkloadPolicy,
@@ -57,8 +60,8 @@ export function isUntouchedOnLateNode(
 }
 
 /**
- * Whether an outdated status is still valid for the given containers. That is the case if the status is at most one
- * generation behind, and the edit changed only exceptions for other containers.
+ * Whether a policy's status still holds for the containers in `subjects`, although the policy has been edited since the
+ * status was written. That is so if there was at most one edit, and it changed only exceptions for other containers.
  */
 export function isUntouchedByEdit(
   { metadata, spec, status }: WorkloadPolicy,

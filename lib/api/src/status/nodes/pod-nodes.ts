@@ -1,15 +1,19 @@
-// Writes and reads `status.podNodes`, the set of nodes on which the controller has seen pods of a policy.
-// The other fields of a status list only nodes that have an issue or cannot have an agent. For a user who may not list
-// the agents, a new node that the controller has not seen would therefore look ready. This field separates the two
-// cases. It is written only in clusters where some nodes cannot have an agent.
-// The value is Base64 of the sorted hashes of the node names. Each is a varint of its difference to the previous hash.
+// Writes and reads `status.podNodes`, the set of nodes on which the controller has seen pods of a policy. The other
+// fields of a status list only nodes that have an issue or cannot have an agent. To a user who cannot list the agents,
+// a new node that the controller has not seen yet would therefore look ready. This field tells such a node from a ready
+// one. It is written only in clusters where some nodes cannot have an agent.
+// The value is the sorted hashes of the node names, in Base64. Each hash is stored as its difference to the previous
+// hash, encoded as a varint.
 
 import { MAX_POD_NODES } from '../../resources/limits.ts';
 import type { WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
 import { readVarint, toVarint } from '../violations/varint.ts';
 import { hashOf } from '../violations/violation-cursors.ts';
 
-/** Encodes node names as `status.podNodes`. Nodes beyond the limit are left out, so their pods are not confirmed. */
+/**
+ * Encodes the names of the nodes that run a policy's pods, for `status.podNodes`. At most `MAX_POD_NODES` are stored.
+ * The pods on further nodes can therefore be shown as "not confirmed".
+ */
 export function toPodNodes(nodeNames: Iterable<string>): string {
   const hashes = [...new Set(Array.from(nodeNames, hashOf))].sort((one, other) => one - other);
   const bytes: number[] = [];

@@ -9,7 +9,7 @@ export interface DeniedExec {
   readonly container: string;
   readonly executable: string;
   readonly occurrences: number;
-  /** Whether an agent found the program among the processes that were already running. */
+  /** Whether an agent found this program already running in the container, instead of seeing the exec itself. */
   readonly wasRunning: boolean;
 }
 

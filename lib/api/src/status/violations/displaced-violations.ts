@@ -9,7 +9,7 @@ import { alertKey, isRecent, severityOf } from './violation-alerts.ts';
 /** How one update of a status changes its list of active violations. */
 interface RecordChanges {
   readonly previous: readonly ViolationRecord[];
-  /** The new records for violations that had a record before, which was removed in an earlier update. */
+  /** The violations that return to the status in this update, after an earlier update had removed them. */
   readonly resumed: readonly ViolationRecord[];
   readonly displaced: readonly ViolationRecord[];
 }
@@ -20,9 +20,10 @@ export function recentlyDisplaced(status: WorkloadPolicyStatus, nowMs: number): 
 }
 
 /**
- * Updates `status.displacedViolations`, which counts the alerts that cannot fire because their violations were dropped
- * from a full status. If a dropped violation returns, the count goes down again, so violations that keep pushing each
- * other out count only once. The field is removed when no active violation is left.
+ * Updates `status.displacedViolations`. When a status is full, it drops violations, and their alerts can no longer
+ * fire. This field counts those alerts. If a dropped violation returns to the status, the count goes down again, so the
+ * count does not grow while two violations keep replacing each other. The field is removed when no active violation is
+ * left.
  */
 export function withDisplaced(
   status: WorkloadPolicyStatus,
@@ -51,8 +52,8 @@ export function withDisplaced(
 }
 
 /**
- * Returns the violations whose alert is raised by `records` but not by `others`. Several violations can share one
- * alert, and only the first of them is returned.
+ * Finds the alerts that the violations in `records` raise, and that the violations in `others` do not raise. For each
+ * such alert, returns the first of its violations in `records`.
  */
 function alertsOnlyIn(
   records: readonly ViolationRecord[],

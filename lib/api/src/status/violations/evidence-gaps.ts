@@ -29,8 +29,9 @@ type GapCause = keyof typeof GAP_DESCRIPTIONS;
 export interface EvidenceSubject {
   readonly workload: PodWorkload;
   /**
-   * For a Job, or a Deployment that an operator generates for each version, the other such workloads with the same
-   * images. Their lost violations count for this workload too.
+   * The related workloads that use the same images, such as other Jobs, or the other Deployments that an
+   * operator generated for each version. If one of them has lost violations, this workload is treated as if it had lost
+   * them too.
    */
   readonly relatives?: readonly PodWorkload[];
   readonly images: readonly (readonly [container: string, image: string])[];
@@ -39,8 +40,8 @@ export interface EvidenceSubject {
 export interface EvidenceGap {
   readonly cause: GapCause;
   /**
-   * The time up to which violations may be missing, in milliseconds since 1970. If a temporary exception hides the
-   * violations, this is the exception's end, which can be in the future.
+   * The time up to which violations may be missing, in milliseconds since 1970. If they are missing because a temporary
+   * exception allows their execs, this is the time at which the exception ends, which can be in the future.
    */
   readonly lostMs: number;
   /** The violation that lacks its path or its shell command, if that is the cause of the gap. */
@@ -49,8 +50,9 @@ export interface EvidenceGap {
 
 export interface LostScope extends LostEvidence {
   /**
-   * Whether the entry may concern a workload of any kind. An entry with an image and a container normally comes from a
-   * Job or another one-off pod. But stricter rules for an image create such an entry too, whatever uses the image.
+   * Whether the missing violations can belong to any kind of workload. Violations that are identified by an image and a
+   * container name normally belong to a Job or another one-off pod. But if the rules for the image became stricter,
+   * every workload that uses the image is affected.
    */
   readonly isOfAnyKind: boolean;
 }
@@ -60,13 +62,14 @@ export class EvidenceGaps {
   readonly #spec: WrittenRules;
   readonly #losses: (Omit<EvidenceGap, 'lostMs'> & { readonly loss: LostEvidence })[] = [];
   /**
-   * Whether violations may have been lost under a controller too old to write `status.lostEvidence`. The status is then
-   * not known to be complete for any period.
+   * Whether an old controller may have dropped violations without recording that in `status.lostEvidence`. If so, it is
+   * unknown which workloads lost violations and when, so any violation may be missing from the status.
    */
   readonly isUntracked: boolean;
 
   /**
-   * Collects the reasons why violations may be missing, from a policy's status and from its temporary exceptions.
+   * Collects the reasons why a policy's status may be missing violations. They come from the status itself, and from
+   * temporary exceptions, because an exec that such an exception allows is not reported.
    * @param spec the rules that protect mode would enforce
    * @param reporting the rules that were in force while the status was written
    */
@@ -97,14 +100,17 @@ export class EvidenceGaps {
       .sort((one, other) => other.lostMs - one.lostMs);
   }
 
-  /** Returns the entries of `status.lostEvidence`, plus entries for the temporary exceptions that hide violations. */
+  /**
+   * Returns the recorded times up to which violations may be missing. They come from `status.lostEvidence`, and from
+   * temporary exceptions, because an exec that such an exception allows is not reported.
+   */
   listLosses(): LostEvidence[] {
     return this.#losses.filter(({ record }) => record === undefined).map(({ loss }) => loss);
   }
 
   /**
-   * Returns the entries of `listLosses` that name a workload, or an image and a container. If a workload has no pod and
-   * no violation any more, such an entry may be the only sign that it exists.
+   * Returns the workloads whose violations may be missing from the status. Each is identified by its name, or by an
+   * image and a container name. This also finds a workload that has no pod and no violation left.
    */
   listLostScopes(): LostScope[] {
     const losses = this.listLosses();
@@ -119,10 +125,14 @@ export class EvidenceGaps {
       .map((loss) => ({ ...loss, isOfAnyKind: wholeImages.has(loss.image ?? '') }));
   }
 
-  /** Whether a violation lacks the path or the shell command that is needed to decide if protect mode denies it. */
+  /**
+   * Whether a violation is too incomplete to decide if protect mode would deny its exec. Such a violation lacks the
+   * program's path or the shell command.
+   */
   isGap(record: ViolationRecord): boolean {
-    // An empty path without a reason means that the node could only count the violations. With a reason, the kernel
-    // could not resolve the file's path, and such a file is known to be denied.
+    // A record without a path has two possible causes. If `reason` is missing too, the node could only count the
+    // violations, so the program is unknown. If `reason` is set, the kernel could not resolve the file's path. Protect
+    // mode always denies such a file, so no information is missing.
     if (record.executablePath === '') return record.reason === undefined;
     if (record.reason !== 'Caller') return false;
     if (mayBeDropped(record) || isKnownSession(record)) return false;
@@ -141,7 +151,8 @@ export function describeGap({ cause, lostMs }: EvidenceGap): string {
 }
 
 /**
- * Whether two names may refer to the same workload. Either name may be truncated, if it was derived from a pod name.
+ * Whether two names may refer to the same workload. They need not be equal, because a workload name that was derived
+ * from a pod name can be truncated.
  */
 export function mayBeSameWorkload(one: PodWorkload, other: PodWorkload): boolean {
   return isSameWorkload(one, other) || isSameWorkload(other, one);

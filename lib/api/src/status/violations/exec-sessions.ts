@@ -20,10 +20,16 @@ const REPEAT_MS = MINUTE_MS / 2;
 /** How far the clock of a node may be behind the controller's. */
 const CLOCK_SKEW_MS = 5_000;
 
-/** Consecutive uses of `kubectl exec`, or one debug container, by one user. Times are milliseconds since 1970. */
+/**
+ * One user's access to a container: either a series of `kubectl exec` requests, or one `kubectl debug` container. The
+ * times are in milliseconds since 1970.
+ */
 export interface ExecSession {
   readonly namespace: string;
-  /** The pod's name. It is empty if several sessions of the user in this namespace were merged to save room. */
+  /**
+   * The pod's name. It is empty if the user's `kubectl exec` requests were merged to save room. The merged record then
+   * covers every pod of the namespace.
+   */
   readonly pod: string;
   /** The container's name. If it is empty, the session matches every container of the pod. */
   readonly container: string;
@@ -88,13 +94,13 @@ function largestGroup(sessions: readonly ExecSession[], field: 'namespace' | 'us
 }
 
 /**
- * Shortens the list of `kubectl exec` sessions by one entry, at the expense of one user. If possible, two of the user's
- * sessions are merged into one that covers the whole namespace and both periods. Otherwise the user's newest session is
- * removed, so that a user cannot erase an earlier session by sending more requests.
+ * Shortens the stored list of `kubectl exec` and `kubectl debug` requests by one record of one user. If possible, two
+ * of the user's records are merged into one that covers the whole namespace and both periods. Otherwise the user's
+ * newest record is removed, so that a user cannot erase an earlier record by sending more requests.
  */
 function makeRoom(sessions: ExecSession[], ofUser: readonly ExecSession[]): 'joined' | 'lost' {
-  // A `kubectl debug` session matches every process of its container. It is never merged, because it would then match
-  // every process in the namespace.
+  // The user of `kubectl debug` is suspected for every violation in the debug container. Never merge such a session. A
+  // merged session covers the whole namespace, so the user would be suspected for every violation there.
   const [first, second] = ofUser.filter(({ kind }) => kind !== 'debug');
   if (first === undefined || second === undefined) {
     const newest = ofUser.findLast(({ kind }) => kind === 'debug') ?? first;
@@ -117,11 +123,12 @@ function makeRoom(sessions: ExecSession[], ofUser: readonly ExecSession[]): 'joi
 }
 
 /**
- * Returns the users whose `kubectl exec` or `kubectl debug` may have caused the latest occurrence of a violation.
- * Sessions that name the pod come first, and then the most recent ones. A match is no proof, because a probe, for
- * example, can run at the same time.
- * @param sessions the sessions of the violation's pod, and those that cover its whole namespace
- * @param podCreatedAt in milliseconds since 1970. Earlier sessions belong to a previous pod of the same name.
+ * Returns the users whose `kubectl exec` or `kubectl debug` may have caused the latest occurrence of a violation. Users
+ * who are known to have entered this very pod come first, and then the most recent users. A match is no proof, because
+ * a probe, for example, can run at the same time.
+ * @param sessions the `kubectl exec` and `kubectl debug` requests for the violation's pod, and the merged requests that
+ * name only its namespace
+ * @param podCreatedAt in milliseconds since 1970. Earlier requests were for a previous pod of the same name.
  */
 export function matchUsers(
   sessions: readonly ExecSession[],

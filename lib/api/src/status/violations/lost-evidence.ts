@@ -1,6 +1,6 @@
-// Writes `status.lostEvidence`. When a full status drops a violation, protect mode would still deny that exec, but no
-// record shows it any more. The field therefore stores, for each workload, when that last happened. An entry never
-// expires, because the workload counts as monitored only from that time on.
+// Writes `status.lostEvidence`. A status has limited room, and drops violations when it is full. A workload could then
+// look ready for protect mode although one of its execs would be denied. The field therefore stores when each workload
+// last lost a violation. The workload counts as monitored only from that time on, so the stored time never expires.
 import { unescapeArgument } from '../../paths/executable-path.ts';
 import { AFTER_ALL_ENDS } from '../../policy/effective-rules.ts';
 import { toFileFacts } from '../../resources/file-state.ts';
@@ -25,10 +25,13 @@ import {
 
 const MAX_NAMESPACE_ENTRIES = 2;
 
-/** The violations that one update removes from a status, and what is needed to decide whether they count as lost. */
+/**
+ * The violations that one update removes from a status, and the facts needed to decide whether `status.lostEvidence`
+ * must record their removal.
+ */
 interface Removal {
   readonly before: WorkloadPolicyStatus;
-  /** The records that were removed from the active or the acknowledged violations, or did not fit there. */
+  /** The violations that this update removed from the active or the acknowledged list, or that did not fit into it. */
   readonly removed: readonly ViolationRecord[];
   /** Entries for violations that were lost before they reached the status. */
   readonly unrecorded: readonly LostEvidence[];
@@ -39,9 +42,9 @@ interface Removal {
 }
 
 /**
- * Returns the status with `lostEvidence` updated for the violations that this update drops. A status whose lists are
- * full always gets the field, even if it is empty. {@link hasUntrackedLosses} would otherwise conclude that an old
- * controller wrote the status, and dropped violations without recording it.
+ * Returns the status with `lostEvidence` updated, so that the field says which workloads lost violations in this
+ * update. If a list of violations is full, the field is written even when it is empty. {@link hasUntrackedLosses} would
+ * otherwise conclude that an old controller wrote the status, and dropped violations without recording that.
  */
 export function withLostEvidence(status: WorkloadPolicyStatus, removal: Removal): WorkloadPolicyStatus {
   const { before, unrecorded, now } = removal;
@@ -64,8 +67,9 @@ export function hasUntrackedLosses(status: WorkloadPolicyStatus): boolean {
 }
 
 /**
- * Returns the entry of `lostEvidence` for a lost violation. The entry normally names the workload. For a Job or a bare
- * pod it names the image and the container instead, because the next such pod has another name.
+ * Returns the item of `status.lostEvidence` which records that a violation was dropped. It normally names the
+ * violation's workload. For a Job or a bare pod it names the image and the container instead, because the next Job or
+ * pod has another name.
  */
 export function toLoss(record: ViolationFacts, lostAt: string): LostEvidence {
   const { kind, name } = workloadOrPodOf(record);
@@ -79,8 +83,8 @@ export function isOfNamespace({ workload, image, container }: LostEvidence): boo
 }
 
 /**
- * Whether the lost violations may include shell commands. That is assumed for every entry without `shellsUnaffected`,
- * because older controllers do not write the field, and older CRDs remove it.
+ * Whether the violations that a status has lost may include shell commands. The answer is yes unless `shellsUnaffected`
+ * is set. A missing field proves nothing, because older controllers do not write it, and older CRDs remove it.
  */
 export function mayHideShellCommands(loss: LostEvidence): boolean {
   return loss.shellsUnaffected !== true;
@@ -96,9 +100,9 @@ export function toScopeKey({ workload, image, container }: LostEvidence): string
 }
 
 /**
- * Merges new entries into `lostEvidence`, and keeps the latest entry for each workload, image or container. If any of
- * the merged entries may have lost a shell command, the kept entry loses its `shellsUnaffected`. Entries beyond the
- * size limit are replaced by an entry for the whole namespace.
+ * Adds to `status.lostEvidence`, the list that says when violations were lost. For each workload, image or container,
+ * only the latest loss is kept. It has `shellsUnaffected` only if none of the losses that it replaces can have included
+ * a shell command. Losses that exceed the size limit are recorded for the whole namespace instead.
  */
 export function addLosses(
   known: readonly LostEvidence[],
@@ -120,11 +124,12 @@ export function addLosses(
 }
 
 /**
- * Reduces entries of `lostEvidence` to at most two for the whole namespace: the latest loss that may include shell
- * commands, and any later loss that does not (`shellsUnaffected`). The earlier time is kept separately, because a
- * workload that was created after it cannot have lost a shell command. Controllers up to 0.8.0 merge the two entries,
- * and drop `shellsUnaffected`.
- * @param losses the entries, the latest first
+ * Sums up losses of violations in at most two entries of `status.lostEvidence` that cover the whole namespace:
+ * - the latest loss that may have included shell commands
+ * - the latest loss of all, if it is later. This entry has `shellsUnaffected`.
+ * The earlier time is kept because a workload that was created after it cannot have lost a shell command. Controllers
+ * up to 0.8.0 merge the two entries, and drop `shellsUnaffected`.
+ * @param losses the losses, the latest first
  */
 function toNamespaceEntries(losses: readonly LostEvidence[]): LostEvidence[] {
   const [latest] = losses;
@@ -150,15 +155,15 @@ function findLostRecords(status: WorkloadPolicyStatus, { removed, spec }: Remova
   return removed.filter((record) => {
     if (isKnownSession(record)) return false;
     if (keptByExec.get(execKey(record))?.some((kept) => standsFor(kept, record))) return false;
-    // A record is also removed when a temporary exception allows its exec. That counts as a loss, because the exec will
-    // be a violation again when the exception ends.
+    // A violation that the rules now allow is not lost, because it no longer matters. Ignore temporary exceptions in
+    // this check, because the exec will be a violation again when such an exception ends.
     return spec === undefined || !isAllowedNow(record, spec, AFTER_ALL_ENDS);
   });
 }
 
 /**
- * Returns a key that is equal for the violations that describe the same exec in different pods of one workload. One
- * change of the rules would allow all of them.
+ * Returns a key for grouping the violations that describe the same exec in different pods of one workload. A rule that
+ * allows one violation of such a group allows all of them.
  */
 function execKey(record: ViolationRecord): string {
   return JSON.stringify([
@@ -175,9 +180,10 @@ function execKey(record: ViolationRecord): string {
 }
 
 /**
- * Whether a violation that stays in the status makes up for a removed violation of the same exec. Normally it does. But
- * a record without its path or arguments keeps a workload from being ready until a pod starts after the record's time.
- * For such records, the kept one must be at least as recent.
+ * Whether removing a violation from the status loses nothing, because `kept` describes the same exec. That is normally
+ * so. The exception is a violation that lacks its path or its arguments. Such a violation keeps the workload from being
+ * ready for protect mode until a pod starts after it, so its time matters. `kept` must then be at least as recent as
+ * `removed`.
  */
 function standsFor(kept: ViolationRecord, removed: ViolationRecord): boolean {
   const hasAllArguments = removed.arguments?.every((each) => unescapeArgument(each) !== undefined) === true;

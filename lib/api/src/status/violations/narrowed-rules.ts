@@ -11,8 +11,10 @@ import { earlier } from '../../schema/timestamp.ts';
 import { asLossOfShellCommands, isOfNamespace, mayHideShellCommands, toScopeKey } from './lost-evidence.ts';
 
 /**
- * Returns the entries of `lostEvidence` for one edit of a policy that applies to all pods. A temporary exception hides
- * violations too, but gets an entry only when the edit removes it. Until then, readers see the exception in the spec.
+ * Returns what to add to `status.lostEvidence` after an edit of a policy that applies to all pods. Wherever the edit
+ * makes the rules stricter, earlier execs that would now be violations were never reported. The same holds for execs
+ * that a temporary exception allowed. These are recorded only when an edit removes the exception, because until then
+ * the spec itself shows the exception.
  * @param before the spec before the edit, or undefined if that is unknown or invalid
  * @param now the current time, in RFC 3339 format
  */
@@ -31,11 +33,11 @@ export function* findLossesOfEdit(
 }
 
 /**
- * `shellsUnaffected` on an entry of `lostEvidence` says that no shell command was missed. This function removes it if
- * an expired exception for the same containers has hidden shell commands.
- *
- * That matters after a rollback, because controllers up to 0.8.0 keep only the latest entry for the same containers.
- * They would drop the exception's older entry, and keep the one that says that no shell command was missed.
+ * Removes the flag `shellsUnaffected` from items of `status.lostEvidence` where it would mislead. The flag says that no
+ * shell command went unreported. It is removed if an expired exception allowed shell commands in the same containers,
+ * because those commands were not reported.
+ * That matters after a rollback, because controllers up to 0.8.0 keep only the latest item for the same containers.
+ * They would drop the older item about the exception, and conclude that no shell command was missed.
  */
 function* withEndedGrants(
   losses: readonly LostEvidence[],
@@ -53,7 +55,10 @@ function* withEndedGrants(
   return losses.map((loss) => (scopes.has(toScopeKey(loss)) ? asLossOfShellCommands(loss) : loss));
 }
 
-/** Whether the policy was edited after its status was written, so that the rules in between are unknown. */
+/**
+ * Whether the policy was edited after its status was written. The status then does not show which rules have been in
+ * force since that time.
+ */
 export function hasUnseenEdit({ metadata, spec }: WorkloadPolicy, status: WorkloadPolicyStatus): boolean {
   const { observedGeneration = 1, observedTemporaryExceptions: observed } = status;
   if (observedGeneration !== (metadata.generation ?? 1)) return true;
@@ -61,8 +66,9 @@ export function hasUnseenEdit({ metadata, spec }: WorkloadPolicy, status: Worklo
 }
 
 /**
- * Returns the entries of `lostEvidence` for containers whose rules became stricter. An entry with both an image and a
- * container applies only to Jobs and other one-off pods, so other workloads get a second entry with the image alone.
+ * Returns the items of `status.lostEvidence` which record that the rules of some containers became stricter. If `scope`
+ * names both an image and a container, the result has two items. The item with both names applies only to Jobs and
+ * other one-off pods, so a second item with only the image is needed for all other workloads.
  */
 export function toLosses(scope: NarrowedScope, lostAt: string): LostEvidence[] {
   const { workload, image, container, shellsUnaffected } = scope;

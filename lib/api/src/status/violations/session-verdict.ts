@@ -9,8 +9,9 @@ import type { ViolationRecord } from '../../resources/violation.ts';
  */
 const MAX_SESSION_OCCURRENCES = 3;
 /**
- * After this many repeats, an exec from outside the container is attributed to a probe, because a person would have
- * given up. A failing liveness probe with the default settings reaches this number after three restarts.
+ * The number of repeats after which an exec that was started from outside the container is attributed to a probe rather
+ * than to `kubectl exec`. A person would have given up earlier. With Kubernetes' defaults, a failing liveness probe
+ * reaches this number after three restarts.
  */
 const PERSISTENT_REPEATS = 9;
 
@@ -18,10 +19,10 @@ export type SessionVerdict = 'session' | 'noSession' | 'uncertain';
 type SessionFacts = Partial<Pick<ViolationRecord, 'origin' | 'matchedUsers' | 'occurrences' | 'podName'>>;
 
 /**
- * Decides whether `kubectl exec` or `kubectl debug` caused an exec. Alerts, `lostEvidence` and the readiness check all
- * use this answer. Treat an `uncertain` exec as one that the workload may need. Even `session` is no proof, because the
+ * Decides whether a user's `kubectl exec` or `kubectl debug` caused an exec. The answer is `session` (yes), `noSession`
+ * or `uncertain`. Treat an `uncertain` exec as one that the workload may need. Even `session` is no proof, because the
  * first execs of a probe can coincide with a user's command.
- * @param container what the pod's spec shows, if the caller has it. `isEnteredOnlyBySessions` means that the container
+ * @param container facts from the pod's spec, if that is available. `isEnteredOnlyBySessions` means that the container
  * has no exec probe and no exec hook, and shares no processes with another container.
  */
 export function judgeSession(

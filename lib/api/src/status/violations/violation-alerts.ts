@@ -73,7 +73,10 @@ export interface ViolationAlert {
   /** Identifies the alert within its namespace. */
   readonly key: string;
   readonly policyName: string;
-  /** The workload of `record`. If `image` is set, the alert can also cover other one-off pods with that image. */
+  /**
+   * The workload that caused the violation in `record`. If `image` is set, the same alert can also cover other Jobs and
+   * one-off pods that use that image.
+   */
   readonly workload: { readonly kind: string; readonly name: string };
   /** The image without its tag. It is set only for Jobs and other one-off pods. */
   readonly image: string | undefined;
@@ -89,8 +92,8 @@ export interface ViolationAlert {
 }
 
 /**
- * Classifies a violation as one of {@link ALERT_CAUSES}. The result does not change when the violation repeats, so an
- * acknowledgement still matches the repeats.
+ * Returns the cause under which a violation raises an alert, such as `applicationShell` (see {@link ALERT_CAUSES}). The
+ * cause stays the same when the violation repeats, so that an acknowledgement can silence the repeats.
  */
 export function causeOf(record: Omit<ViolationFacts, 'podName' | 'nodeName' | 'action'>): AlertCause {
   const { reason = 'Unlisted', fileState, origin, caller } = record;
@@ -110,8 +113,9 @@ export function outcomeOf({ action, origin }: Pick<ViolationRecord, 'action' | '
 }
 
 /**
- * Returns the mode that applied to a violation. That is normally its `action`. A program that was found already running
- * always has the action `monitor`, so its mode is looked up in the rules.
+ * Returns whether a violation occurred under monitor mode or protect mode. The record's `action` normally says that.
+ * But `action` is always `monitor` for a program that the agent found already running (origin `snapshot`). For such a
+ * program, the mode is looked up in the policy.
  */
 export function modeOf(
   record: ViolationRecord,
@@ -212,8 +216,8 @@ export class NamespaceAlerts {
   }
 
   /**
-   * Whether a violation in monitor mode needs no alert, because another policy has recorded the same exec. Normally the
-   * other policy must have denied the exec. For a trial's violation, it is enough that any other policy reported it.
+   * Whether a violation in monitor mode needs no alert, because another policy has denied the same exec. If the
+   * violation belongs to a trial, it also needs no alert when another policy has merely reported that exec.
    */
   #isReportedElsewhere(record: ViolationRecord, policy: PolicyViolations): boolean {
     if (outcomeOf(record) === 'denied' || record.origin === 'snapshot') return false;
@@ -223,12 +227,12 @@ export class NamespaceAlerts {
       otherMs >= lastMs - SAME_EXEC_MS || otherMs >= this.#nowMs - STATUS_LAG_MS;
     if (policy.isTrial) return others.some(({ deniedMs, ranMs }) => isAsLate(Math.max(deniedMs, ranMs)));
 
-    // Skip the alert only if the other policy was already denying the program at the time of this exec. If the denials
-    // began later, this exec did run, and its process may still be running.
+    // This exec was only reported. It needs no alert if another policy was already denying the program at that time. If
+    // the other policy's denials began later, this exec did run, and its process may still be running.
     const ranAtMs = this.#nowMs - firstMs < ALERT_WINDOW_MS ? firstMs : lastMs;
     return others.some(({ firstDeniedMs, deniedMs, ranMs }) => {
-      // A policy that has recorded both denials and runs of the program has not denied this exec. This test also
-      // excludes the policy of `record` itself.
+      // If a policy's records show that it let the program run at the time of this exec, that policy did not deny the
+      // exec, even if it has denied the program at other times. This also rules out the policy of `record` itself.
       const hasLetItRun = ranMs >= lastMs - SAME_EXEC_MS;
       return !hasLetItRun && firstDeniedMs <= ranAtMs + SAME_EXEC_MS && isAsLate(deniedMs);
     });
@@ -236,9 +240,9 @@ export class NamespaceAlerts {
 }
 
 /**
- * Returns the active violations that no acknowledgement silences, the earliest first.
- * When an acknowledged violation occurs again, it gets a new record. If the violation was already repeating, that
- * record raises no alert, unless the repeats paused for {@link ALERT_WINDOW_MS} or the acknowledgement has expired.
+ * Returns the active violations that can raise an alert, the earliest first. It leaves out the repeats of an
+ * acknowledged violation that was already repeating when it was acknowledged. Such repeats raise an alert again after a
+ * pause of {@link ALERT_WINDOW_MS}, or when the acknowledgement expires.
  */
 function withoutAcknowledgedRepeats(policy: RecordLists): ViolationRecord[] {
   const sorted = policy.violations.toSorted(
@@ -260,12 +264,15 @@ function withoutAcknowledgedRepeats(policy: RecordLists): ViolationRecord[] {
 }
 
 interface Silence {
-  /** The time of the latest occurrence that the acknowledgement has silenced so far. */
+  /** The last time that the acknowledged violation occurred, including repeats that raised no alert. */
   lastMs: number;
   readonly untilMs: number;
 }
 
-/** Returns the acknowledged violations whose repeats raise no alert, by {@link repeatKey}. */
+/**
+ * Finds the acknowledged violations that raise no alert when they occur again, and returns until when that holds. The
+ * keys of the map come from {@link repeatKey}.
+ */
 function findSilences(acknowledged: readonly AcknowledgedViolation[]): Map<string, Silence> {
   const silences = new Map<string, Silence>();
   const known = acknowledged.filter(({ violation }) => findUnseenPart(violation) === undefined);
@@ -285,8 +292,8 @@ function findSilences(acknowledged: readonly AcknowledgedViolation[]): Map<strin
 }
 
 /**
- * The part of an exec that a violation record does not show, such as the command of a shell. A repeat of such a
- * violation may have run something else, so it raises an alert even after an acknowledgement.
+ * The part of an exec that a violation's record does not show, such as the command of a shell. When such a violation
+ * repeats, something else may have run. The repeat therefore raises an alert even if the violation was acknowledged.
  */
 export type UnseenPart = 'program' | 'arguments' | 'shellText' | 'code' | 'command';
 
@@ -300,17 +307,18 @@ export function findUnseenPart(record: ViolationRecord): UnseenPart | undefined 
   // A shell without `-c` reads its commands from a file or from its input, so the record does not show them.
   if (isShell(applet ?? executablePath))
     return command === undefined || structureOf(command).textIndex === undefined ? 'shellText' : undefined;
-  // A wrapper such as `env`, or the dynamic loader, can start any program, so the record must show which one.
+  // A wrapper such as `env`, or the dynamic loader, can start any program. Its record is therefore complete only if the
+  // arguments show which program was started.
   if (!hasShellName(executablePath, 'restricted')) return undefined;
   return command !== undefined && kindOfCommand(command, executablePath) === 'fixed' ? undefined : 'command';
 }
 
 /** The effect that acknowledging some violations now would have on the alerts of their policy. */
 export interface AcknowledgementEffect {
-  /** The acknowledged violations whose repeats will raise no alert. That lasts until `untilMs` at the latest. */
+  /** The acknowledged violations that will raise no alert if they occur again. This ends at `untilMs` at the latest. */
   readonly silenced: readonly ViolationRecord[];
   readonly untilMs: number;
-  /** The violations that were not acknowledged, and that keep the same alerts firing. */
+  /** The other active violations that raise the same alerts. The alerts keep firing because of these violations. */
   readonly remaining: readonly ViolationRecord[];
 }
 
@@ -338,8 +346,9 @@ export function findAcknowledgementEffect(
 }
 
 /**
- * Returns a key that is equal for the violations of a policy that share one alert. The caller is part of the key only
- * if a rule on callers or arguments was violated. Other records hold just the caller of their latest occurrence.
+ * Returns a key that is equal for the violations of a policy that share one alert. The exec's caller is part of the key
+ * only if a rule on callers or arguments was violated. For other violations, one record counts all callers and names
+ * only the latest, so the key would keep changing.
  */
 export function alertKey(record: ViolationRecord): string {
   return JSON.stringify([
@@ -355,9 +364,9 @@ export function alertKey(record: ViolationRecord): string {
 }
 
 /**
- * If the container wrote the file under a generated name, returns a pattern for such names, so that they share one
- * alert. The pattern is wrapped in an object, so that it cannot equal the path of a file that a tenant named like the
- * pattern.
+ * Returns a pattern for the file's path, if the container wrote the file under a generated name, as with a temporary
+ * file. All files that match the pattern then share one alert. The pattern is wrapped in an object, so that a tenant
+ * cannot join that alert by naming a file like the pattern.
  */
 function findGeneratedName(record: ViolationRecord): { readonly pattern: string } | undefined {
   const path = mayBeDropped(record) ? listablePath(record) : undefined;
@@ -371,9 +380,10 @@ function findGeneratedName(record: ViolationRecord): { readonly pattern: string 
 }
 
 /**
- * Returns a key that is equal for the violations that one acknowledgement silences. If the container wrote the program
- * or the application started a shell, a new pod must raise a new alert, so the key includes the pod's name. A
- * StatefulSet or a bare pod can reuse that name, so there the key includes the container ID too.
+ * Returns a key that is equal for a violation and for the repeats that its acknowledgement silences. If the container
+ * wrote the program or the application started a shell, the same violation in a new pod must raise a new alert. The key
+ * then includes the pod's name. For a StatefulSet or a bare pod it includes the container ID too, because a new pod can
+ * have the same name.
  */
 function repeatKey(record: ViolationRecord): string {
   const isOfPod = ['droppedProgram', 'applicationShell'].includes(causeOf(record));

@@ -24,13 +24,13 @@ export type StoredCursors = Pick<WorkloadPolicyStatus, 'mergedFrom' | 'mergedFro
 
 const MAX_WRITTEN_OUT = 200;
 /**
- * The most log positions in `mergedFromPacked`. Kubernetes supports 5,000 nodes, and a tenth is added for nodes that
- * are being replaced.
+ * The most positions in agents' violation logs that `status.mergedFromPacked` can store. Each node normally needs one.
+ * Kubernetes supports 5,000 nodes, and 500 more are allowed for nodes that are being replaced.
  */
 const MAX_PACKED = 5_500;
 /**
- * The most log positions that are stored under one hash of a node name. It is enough for two nodes whose hashes
- * collide, each with the logs of an old and a new agent.
+ * The most positions in violation logs that a status stores under one hash of a node name. Four are enough for two
+ * nodes whose names have the same hash, if each node has one log from its old agent and one from its new agent.
  */
 const MAX_PER_NODE_HASH = 4;
 const HASH_BYTES = 3;
@@ -45,7 +45,7 @@ type PackedCursors = Map<number, readonly { readonly source: number; readonly se
 
 interface PackedEntry {
   readonly node: number;
-  /** The index of this entry among those with the same node hash. The latest entry has 0. */
+  /** The age of this log position among the positions whose node names have the same hash. The latest has 0. */
   readonly age: number;
   readonly source: number;
   readonly sequence: number;
@@ -84,8 +84,9 @@ export function readCursors({ mergedFrom, mergedFromPacked }: StoredCursors): Cu
 }
 
 /**
- * Returns the stored positions in the agents' violation logs, advanced to `moved`. A position never moves backwards. If
- * there are too many, those of nodes without an agent are dropped first, and then those of a node's older logs.
+ * Returns the status fields that say how far each agent's violation log has been read, updated with the positions in
+ * `moved`. A position never moves backwards. If there are too many positions, the function first drops the positions of
+ * nodes that have no agent, and then the positions in a node's older logs.
  * @param nodeNames the nodes that have an agent
  * @param recent the nodes that may still resend violations. If it is given, the positions of other nodes are dropped.
  */
@@ -128,8 +129,8 @@ export function advanceCursors(
   );
   if (entries.length > MAX_PACKED) {
     const rankOf = ({ node, age }: PackedEntry): number => {
-      // If two nodes have the same hash, an older entry under that hash may be the current position of one of them. So
-      // such entries are dropped last.
+      // Positions in a node's older logs are normally dropped early. But if two nodes have the same hash, what looks
+      // like an older position may be the current position of the second node. Drop such positions last.
       if (shared.has(node)) return 0;
       return present.has(node) ? age : age + MAX_PER_NODE_HASH;
     };
@@ -139,8 +140,8 @@ export function advanceCursors(
 }
 
 /**
- * Hashes node names, and finds collisions. `present` has the hashes of `presentNames`. `shared` has each of those
- * hashes that a second node has too, either in `presentNames` or in `written`.
+ * Hashes node names, and finds collisions. In the result, `present` has the hashes of all `presentNames`. `shared` has
+ * those among them that belong to two different nodes. The second node can be in `presentNames` or in `written`.
  */
 function hashNodes(
   presentNames: ReadonlySet<string>,

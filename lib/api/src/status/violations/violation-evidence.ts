@@ -7,7 +7,10 @@ import { firstMsOf, lastMsOf, mergeAcrossPolicies, withRecordedArguments } from 
 /** Violations of a container that are at most this far apart are shown together, as they may belong to one attack. */
 const NEARBY_MS = 10 * 60_000;
 
-/** The violations of one exec, and those around it. An exec that several policies recorded is listed only once. */
+/**
+ * The violations of one exec, and the other violations of the same containers at about that time. An exec that several
+ * policies recorded is listed only once.
+ */
 export interface ViolationEvidence {
   /** The violations of the exec itself, the latest first. */
   readonly records: readonly [ViolationRecord, ...ViolationRecord[]];
@@ -35,8 +38,9 @@ export class NamespaceEvidence {
   }
 
   /**
-   * Returns the given violations together with those that occurred around them, or undefined if there are none.
-   * @param stored the very record objects that the policies' statuses hold
+   * Returns the given violations together with the other violations of the same containers at about that time. Returns
+   * undefined if none of the given violations is found.
+   * @param stored violations from the policies' statuses. They are compared by identity, so do not pass copies.
    */
   find(stored: readonly ViolationRecord[]): ViolationEvidence | undefined {
     // Acknowledged records are ignored if there are active ones. Otherwise a new incident would appear to have begun at

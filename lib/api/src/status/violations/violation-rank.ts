@@ -13,7 +13,10 @@ const ALARM_SIGNS = ['changedFile', 'writableFile', 'shell', 'session'] as const
 
 export type AlarmSign = (typeof ALARM_SIGNS)[number];
 
-/** Returns the signs that an attacker or a person caused a violation, the most serious first. */
+/**
+ * Returns the signs that a violation was caused by an attacker or by a user, and not by the workload's normal work.
+ * Examples are a changed file and a shell. The most serious sign comes first.
+ */
 export function findAlarmSigns(
   record: RecordedExec & Partial<Pick<ViolationRecord, 'matchedUsers' | 'occurrences'>>,
 ): readonly AlarmSign[] {
@@ -35,15 +38,18 @@ export interface ViolationInMode {
   readonly mode: PolicyMode;
 }
 
-/** Whether an agent found a program running that is not from the image, although protect mode denies that program. */
+/**
+ * Whether a suspicious program ran although its container is in protect mode. That is so if an agent found the
+ * program already running, and the container may have written the program's file.
+ */
 export function hasEscapedProtection({ record, mode }: ViolationInMode): boolean {
   return record.origin === 'snapshot' && mode === 'protect' && mayBeDropped(record);
 }
 
 /**
- * Compares violations so that the most serious sorts first. A program that {@link hasEscapedProtection} comes first,
- * because it may still be running. Then denied execs come before reported ones. Ties are decided by the signs of an
- * attack, then by the number of occurrences, and then by the time.
+ * Compares violations so that the most serious sorts first. A suspicious program that was found running despite
+ * protect mode comes first, because it may still be running. Then denied execs come before reported ones. Ties are
+ * decided by the signs of an attack, then by the number of occurrences, and then by the time.
  */
 export function compareViolations(one: ViolationInMode, other: ViolationInMode): number {
   const byEscape = Number(hasEscapedProtection(other)) - Number(hasEscapedProtection(one));

@@ -16,12 +16,13 @@ import {
 } from './violation-alerts.ts';
 
 /**
- * In a full list, a workload keeps this many urgent violations for each minor one that another workload keeps. A
- * violation is minor if it is only a warning, is too old for an alert, or repeats the violation of another replica.
+ * How much more room urgent violations get than minor ones when a list of violations is full. For example, a workload
+ * with urgent violations keeps four for each one that a workload with minor violations keeps. A violation is minor if
+ * it is only a warning, is too old for an alert, or repeats the violation of another replica.
  */
 const MINOR_WEIGHT = 4;
 
-/** The facts about a list item that decide whether the item is kept when the list is full. */
+/** The facts about a violation that decide whether it stays in a list that is full. */
 export interface Candidate {
   readonly violation: ViolationFacts;
   /** The namespace of the violation. It is needed only if the list covers several namespaces. */
@@ -44,30 +45,38 @@ type Level = 'namespace' | 'workload' | 'kind' | 'program' | 'shape' | 'exec';
 interface Ranked<T> {
   readonly item: T;
   /**
-   * The key of the item's group on each level, from the namespace down to the single exec. Below the level `namespace`,
-   * each key includes the workload.
+   * The keys of the groups to which the violation belongs, such as its namespace, its workload and its program. All
+   * groups except the namespace are specific to one workload.
    */
   readonly groups: Readonly<Record<Level, string>>;
   readonly isRecent: boolean;
   readonly isCritical: boolean;
   readonly causeIndex: number;
   readonly precedenceMs: number;
-  /** The number of more important items that describe the same exec in other pods of the workload. */
+  /**
+   * The rank of this violation among the violations of the same exec in the workload's pods. The most important of them
+   * has 0.
+   */
   replica: number;
   /**
-   * The item's position within its group on the level that is being sorted, such as 0 for the first item of a workload.
+   * The violation's position within the group that is currently being sorted. For example, while the violations are
+   * grouped by workload, the first violation of each workload has 0.
    */
   turn: number;
 }
 
-/** Splits items into those that fit into a limited list and those that do not, each with the most important first. */
+/**
+ * Chooses which violations stay in a list of limited size (`kept`), and which are dropped (`displaced`). Both results
+ * have the most important violation first.
+ */
 export function selectKept<T>(items: readonly T[], list: BoundedList<T>): { kept: T[]; displaced: T[] } {
   const ranked = items.map((item) => toRanked(item, list.describe(item), list.nowMs)).sort(byImportance);
   numberTurns(ranked, 'exec');
   for (const each of ranked) each.replica = each.turn;
 
-  // Each of the following sorts interleaves the groups of one level: first one item of each group, then a second one,
-  // and so on. Sorting is stable, so items that tie keep the order from the earlier sorts.
+  // Interleave the violations, so that many similar ones cannot fill the list. For example, the sort by `program` puts
+  // one violation of each program first, then a second one of each program, and so on. Sorting is stable, so violations
+  // that tie keep their order from the earlier sorts.
   ranked.sort((one, other) => one.replica - other.replica);
   for (const level of ['shape', 'program', 'kind'] as const) {
     numberTurns(ranked, level);
@@ -93,7 +102,8 @@ function toRanked<T>(item: T, candidate: Candidate, nowMs: number): Ranked<T> {
   const isCritical = severityOf(violation) === 'critical';
   const isRecent = nowMs - lastMs < ALERT_WINDOW_MS;
   const command = violation.reason === 'Caller' ? toShellCommand(violation) : undefined;
-  // Violations that name no workload share one group, because their pods may all be replicas of one workload.
+  // Treat all violations without a workload name as if they came from one workload, because their pods may all be
+  // replicas of the same workload.
   const workload = `${namespace}${violation.workloadName ? workloadKey(violation) : '[]'}`;
   const kind = `${workload}${JSON.stringify([violation.containerName, cause, isCritical, isRecent])}`;
   const executable = executableKey(violation);

@@ -15,8 +15,9 @@ const TOLERANCE_MS = 2_000;
 export const STATUS_LAG_MS = 120_000;
 
 /**
- * Merges the violations that several policies recorded for the same exec, so that the exec is shown once. The record of
- * a policy that denied the exec is preferred, and the rest are attached to it as `others`. The order is kept.
+ * Merges the violations that several policies recorded for the same exec, so that the exec is shown once. If one of the
+ * policies denied the exec, that policy's row is kept. The rows of the other policies go into its field `others`. The
+ * kept rows stay in their original order.
  */
 export function mergeAcrossPolicies<T extends PolicyViolation>(
   rows: readonly T[],
@@ -49,16 +50,19 @@ export function mergeAcrossPolicies<T extends PolicyViolation>(
   });
 }
 
-/** Ranks the records of one exec, of which the lowest is shown: a denial first, and the record of a trial last. */
+/**
+ * Ranks the records that several policies have of one exec. The user is shown the record with the lowest rank. A policy
+ * that denied the exec has the lowest rank, and a trial has the highest.
+ */
 function rankOf({ policy, record }: PolicyViolation): number {
   if (record.action === 'protect') return 0;
   return policy === TRIAL_POLICY_NAME ? 2 : 1;
 }
 
 /**
- * Whether a trial's violation describes the same execs as a violation of its cluster policy. The periods only need to
- * overlap, and the counts may differ: the two statuses are written at different times, and the trial may have begun
- * later or may record arguments.
+ * Whether a trial's violation describes the same execs as a violation of its cluster policy. The times of the two
+ * records only need to overlap, and their counts may differ. That is because the two statuses are written at different
+ * times, and because the trial may have begun later, or may split its records by arguments.
  */
 function isTrialOf({ policy, record }: PolicyViolation, trial: PolicyViolation): boolean {
   if (policy !== POLICY_COPY_NAME || trial.policy !== TRIAL_POLICY_NAME) return false;
@@ -90,8 +94,9 @@ export function withRecordedArguments(
 }
 
 /**
- * Whether two policies' violations of one program may describe the same exec. If their latest occurrences are at
- * different times, one policy allowed an exec that the other recorded, so the records are not merged.
+ * Whether the violations that two policies recorded for one program may describe the same exec. Their latest
+ * occurrences must be at about the same time. Otherwise one policy has allowed an exec that the other reported, so the
+ * two records do not describe the same execs.
  */
 function mayBeSameExec(one: ViolationRecord, other: ViolationRecord): boolean {
   // A process that was found already running cannot be the exec that another policy saw being started.

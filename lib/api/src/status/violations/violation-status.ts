@@ -18,22 +18,23 @@ import { type Candidate, selectKept } from './violation-retention.ts';
 import { rulesForRecord } from '../../policy/effective-rules.ts';
 
 /**
- * The highest value of a violation count. The ids of new violations are taken from `violationCount`, so this limit is
- * well below the largest safe integer.
+ * The highest value of a violation count. It is well below the largest safe integer, because the ids of new violations
+ * are counted upwards from `violationCount`, and must stay safe integers too.
  */
 const MAX_COUNT = 2 ** 52;
 
 /**
- * The size limit of a status with `mergedFromPacked`, which large clusters need. The goal is 100 KB, and the margin is
- * for counts that are filled in after the size is measured.
+ * The size limit of a status in a large cluster, where the status has `mergedFromPacked`. The status should stay below
+ * 100 KB. The last 1,000 bytes are left for counts that are filled in after the size is measured.
  */
 const MAX_PACKED_STATUS_BYTES = 99_000;
 /** The size of a record with the longest path, caller and arguments. */
 const LARGE_RECORD_BYTES = 12_000;
 export const MAX_LOST_EVIDENCE_BYTES = 48 * 1024;
 /**
- * In a size-limited status (one with `mergedFromPacked`), this many bytes are reserved for the active violations. The
- * remaining room is shared equally between the violations and `lostEvidence`.
+ * The bytes that are reserved for active violations in a status whose total size is limited. That limit applies in
+ * large clusters, where the status has `mergedFromPacked`. The remaining room is shared equally between the violations
+ * and `lostEvidence`.
  */
 const RECORDS_FIRST_BYTES = 36_000;
 
@@ -68,9 +69,9 @@ export interface ViolationLogBatch {
 type Counted = Pick<WorkloadPolicyStatus, 'violations' | 'violationCount'> & StoredCursors;
 
 /**
- * Merges entries of the agents' violation logs into a policy's violations, without limiting their number. Each entry is
- * counted once, even if batches overlap. In the result, `added` has the new records, and `resumed` has those new
- * records whose violation was reported before.
+ * Merges entries of the agents' violation logs into a policy's violations. It applies no size limit. Each entry is
+ * counted once, even if batches overlap. In the result, `added` has all new records. `resumed` has the new records for
+ * violations that were in the status before and had been removed.
  * @param nodeNames the nodes that have an agent
  */
 export function mergeViolationLogs(
@@ -82,8 +83,9 @@ export function mergeViolationLogs(
   const known = new Set(before.violations.map(({ id }) => id));
   const records = new Map<string, ViolationRecord>();
   /**
-   * Stored records that have the same key as an earlier one in the list. A newer release may distinguish them by a
-   * field that is unknown here, so they are kept. Repeats are added to the first record, which is the newest.
+   * The stored violations that look like duplicates, because an earlier record in the list has the same `violationKey`.
+   * They are kept, because a newer release may tell them apart by a field that this release does not know. New
+   * occurrences are counted only in the earlier record.
    */
   const twins: ViolationRecord[] = [];
   for (const record of before.violations) {
@@ -93,7 +95,8 @@ export function mergeViolationLogs(
   const resumedIds = new Set<number>();
   const cursors = readCursors(before);
   const moved: MergePosition[] = [];
-  // Ids are normally taken from `violationCount`. If someone has lowered that count, an id must still not be reused.
+  // A new violation normally takes its id from `violationCount`. Start above the highest stored id too, so that no id
+  // is reused if someone has lowered that count.
   let nextId = Math.max(0, ...[...known].map((id) => id + 1));
   let count = before.violationCount;
   for (const { nodeName, incarnation, entries } of batches) {
@@ -129,8 +132,9 @@ export function mergeViolationLogs(
 }
 
 /**
- * Returns the new record for a log entry. If `previousCount` is above 0, the earlier occurrences were counted in a
- * record that has since been removed. The new record must not cover them, so it starts at the latest occurrence.
+ * Creates the status record for a violation that an agent reports and that the status does not list. If `previousCount`
+ * is above 0, the status once had a record with the earlier occurrences, which has been removed. The new record does
+ * not count those again, so its `firstObservedTimestamp` is the time of the latest occurrence.
  */
 function firstRecord({ violation, previousCount }: ViolationLogEntry, occurrences: number) {
   if (previousCount === 0) return { ...violation, occurrences };
@@ -138,8 +142,8 @@ function firstRecord({ violation, previousCount }: ViolationLogEntry, occurrence
 }
 
 /**
- * Whether the policy's rules now allow the exec of a violation. A file whose state was not recorded is not assumed to
- * be an unchanged file of the image.
+ * Whether the policy's rules now allow the exec of a violation. If the violation does not say whether the file has
+ * drifted, the file is not assumed to be an unchanged file of the image.
  */
 export function isAllowedNow(
   record: ViolationRecord,
@@ -148,7 +152,8 @@ export function isAllowedNow(
 ): boolean {
   const { reason = 'Unlisted' } = record;
   const isDecidable = record.fileState !== undefined || isHostFile(record) || RULE_REASONS.has(reason);
-  // A record with a value from a newer release cannot be checked against the rules, so it counts as not allowed.
+  // A newer release may have written a value, such as a file state, that this release does not know. Such a record
+  // cannot be checked against the rules, so treat its exec as not allowed.
   return (
     isDecidable &&
     hasValidFacts({ ...record }) &&
@@ -178,7 +183,10 @@ export function boundedAcknowledgements(
   return withinLimits(entries, describe, nowMs, MAX_VIOLATION_RECORD_BYTES).kept;
 }
 
-/** Splits entries into those that fit the limits on number and size, in their original order, and the others. */
+/**
+ * Splits violations into those that fit into a status (`kept`) and those that must be dropped (`displaced`). The kept
+ * violations stay in their original order.
+ */
 function withinLimits<T>(
   entries: readonly T[],
   describe: (entry: T) => Candidate,
@@ -206,8 +214,8 @@ function toCandidate(violation: ViolationRecord): Candidate {
 }
 
 /**
- * Returns the number of bytes that the active violations of a status may take. A status with `mergedFromPacked` has a
- * limit on its total size, so its other fields reduce this room.
+ * Returns the number of bytes that the active violations of a status may take. In large clusters, where the status has
+ * `mergedFromPacked`, the total size of the status is limited too. The violations then get what the other fields leave.
  */
 export function roomForRecords(status: WorkloadPolicyStatus): number {
   if (status.mergedFromPacked === undefined) return MAX_VIOLATION_RECORD_BYTES;
@@ -215,8 +223,8 @@ export function roomForRecords(status: WorkloadPolicyStatus): number {
 }
 
 /**
- * Returns the number of bytes that the entries of `lostEvidence` may take, apart from those for the whole namespace. A
- * limit in bytes is needed because tenants choose the length of their workloads' names.
+ * Returns the number of bytes that `status.lostEvidence` may use. Its entries that cover the whole namespace do not
+ * count. Limiting the number of entries would not be enough, because tenants can give their workloads long names.
  */
 export function roomForLostEvidence(status: WorkloadPolicyStatus): number {
   if (status.mergedFromPacked === undefined) return MAX_LOST_EVIDENCE_BYTES;
@@ -228,7 +236,7 @@ function roomBesideCursors(status: WorkloadPolicyStatus): number {
   return MAX_PACKED_STATUS_BYTES - bytesOf(workloadPolicyStatusObject(others));
 }
 
-/** Whether the list of active violations is so close to its limits that a further record may not have fitted. */
+/** Whether the list of active violations is full or nearly full, so that a record may have been dropped from it. */
 export function isFull(status: WorkloadPolicyStatus): boolean {
   const { violations } = status;
   return (
@@ -237,7 +245,9 @@ export function isFull(status: WorkloadPolicyStatus): boolean {
   );
 }
 
-/** Whether the list of acknowledged violations is so close to its limits that a further record may not have fitted. */
+/**
+ * Whether the list of acknowledged violations is full or nearly full, so that a record may have been dropped from it.
+ */
 export function hasFullAcknowledgements({ acknowledgedViolations }: WorkloadPolicyStatus): boolean {
   return (
     acknowledgedViolations.length >= MAX_VIOLATION_RECORDS ||

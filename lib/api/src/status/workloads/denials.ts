@@ -15,7 +15,10 @@ import { hasShellName, isMultiCall } from '../../shell/known-programs.ts';
 import { judgeSession } from '../violations/session-verdict.ts';
 import type { Monitoring } from './observation.ts';
 
-/** The causes for which an exec would be denied, the most serious first. `intrusion` is a suspected attack. */
+/**
+ * The causes for which protect mode would deny an exec, the most serious first. `intrusion` is a suspected attack,
+ * `file` is a program that is not allowed, and `shell` is a shell that its caller may not start.
+ */
 const DENIAL_CAUSES = ['intrusion', 'file', 'shell'] as const;
 
 export interface RuleChange extends Monitoring {
@@ -39,7 +42,10 @@ export interface KnownExec {
     };
 }
 
-/** An active or acknowledged violation of the policy that monitors the workload under the new rules. */
+/**
+ * An exec that is known from an active or acknowledged violation. The violation comes from the policy that monitors
+ * the workload with the rules that protect mode would enforce.
+ */
 interface ReportedExec {
   readonly source: 'violation';
   readonly exec: ViolationRecord;
@@ -50,8 +56,8 @@ export interface KnownExecs<Other extends KnownExec> {
   /** The execs that are known from the workload's spec, from learning, and from the violations of other policies. */
   readonly otherExecs: readonly Other[];
   /**
-   * The containers that something other than `kubectl exec` can enter from outside: those with an exec probe or an exec
-   * hook, and those that share their processes with another container.
+   * The containers in which a process can be started from outside by something other than `kubectl exec`. These are the
+   * containers that have an exec probe or an exec hook, or that share their processes with another container.
    */
   readonly enteredContainers: ReadonlySet<string>;
 }
@@ -64,8 +70,9 @@ export interface Denials<Other extends KnownExec> {
 }
 
 /**
- * Returns the known execs of a workload that the new rules would begin to deny. Temporary exceptions are ignored,
- * because they will end. Violations that lack their path or shell command are left to `EvidenceGaps`.
+ * Returns the known execs of a workload that run today, but that the rules in `change.after` would deny. Temporary
+ * exceptions are ignored, because they will end. A violation that lacks its path or its shell command cannot be
+ * decided, so it is skipped here, and `EvidenceGaps` reports it.
  */
 export function findDenials<Other extends KnownExec>(
   change: RuleChange,
@@ -82,8 +89,9 @@ export function findDenials<Other extends KnownExec>(
 }
 
 /**
- * Combines the policy's violations with the execs that are known from other sources, and drops duplicates. If the pod's
- * spec starts a file, only that entry is kept, because the fix is the same whichever other source has seen the file.
+ * Combines the policy's violations (`reported`) with the execs that are known from other sources, and drops duplicates.
+ * If the pod's spec shows that a file is started, all other records of that file are dropped, because they need the
+ * same change of the policy.
  */
 function joinSources<Other extends KnownExec>(
   reported: readonly ReportedExec[],
@@ -106,9 +114,10 @@ function isNewlyDenied({ before, after }: RuleChange, exec: KnownExec['exec']): 
 }
 
 /**
- * Whether an exec that is known from the pod's spec, from learning or from another policy keeps a workload from being
- * ready. These sources also record shells that the new rules allow. So a shell with unknown arguments is ignored if the
- * rules list any command that could allow it. If it is not allowed, the policy's own violations will show that.
+ * Whether an exec keeps a workload from being ready for protect mode. The exec is known from the pod's spec, from
+ * learning or from another policy. These sources often show that a shell ran, but not its command. Such a shell is
+ * ignored if the new rules list any shell command, because the shell may have run a listed command. If it ran another
+ * command, the policy's own violations will show that.
  */
 function isObstacle(change: RuleChange, known: KnownExec): boolean {
   const { exec } = known;
@@ -147,8 +156,9 @@ function callKey(known: KnownExec): string {
 }
 
 /**
- * Returns the most serious cause among the execs that would be denied, and a clause that explains it to the user.
- * Returns undefined if there is no such exec. The clause can contain a tenant's paths, which are not escaped.
+ * Explains why protect mode would break a workload. Returns the cause of the most serious exec in `denied`, and a
+ * description such as "container app starts /bin/sh". Returns undefined if `denied` is empty. The description can
+ * contain paths that a tenant chose, so escape it before you print it.
  */
 export function describeDenials(
   change: RuleChange,
@@ -177,8 +187,9 @@ export function describeDenials(
 }
 
 /**
- * Whether `other` counts as a repeat of the suspected attack `one`. A denied shell counts only if it has the same
- * arguments, so that the container's other shell commands do not inflate the count.
+ * Whether the exec `other` has the arguments needed to count as a repeat of the suspected attack `one`. The arguments
+ * must be equal only for a shell that was denied to its caller (reason `Caller`). Otherwise every shell command of the
+ * container would be counted as part of the attack.
  */
 function hasSameArguments({ exec: one }: KnownExec, { exec: other }: KnownExec): boolean {
   return other.reason !== 'Caller' || isDeepStrictEqual(one.arguments, other.arguments);

@@ -27,8 +27,8 @@ import { resolveRules, type EffectiveRules } from '../../policy/effective-rules.
 import type { PolicyException } from '../../resources/policy-exception.ts';
 
 /**
- * One question and its answer in the output of `explain`. Names, paths and quoted shell commands are the only input of
- * tenants that these strings contain.
+ * One question and its answer in the output of `explain`. The strings can contain names, paths and quoted shell
+ * commands that a tenant chose, but no other input from tenants.
  */
 export interface ExplainedStep {
   readonly question: string;
@@ -36,8 +36,8 @@ export interface ExplainedStep {
 }
 
 /**
- * Yields the steps by which the policies decide on an exec, in order. If the exec violates some of the policies, each
- * policy that allows it gets a single step instead of the details of its rules.
+ * Yields the questions and answers with which `explain` shows how the policies decide on an exec. If the exec violates
+ * some policies, only those are explained in detail. Each of the other policies gets a single line.
  */
 export function* explainSteps(
   exec: JudgedExec,
@@ -233,9 +233,10 @@ function answerOf(
 }
 
 /**
- * Whether `explain` shows a step for a setting that the matcher checked. It always does if the rules contain the
- * setting. An absent on/off setting is shown too, because the matcher checks it only if it matters for this exec. The
- * exception is `imageFiles`, which is checked for every ordinary program.
+ * Whether `explain` prints a line about a field of the policy that was consulted for an exec. A field that the policy
+ * sets is always shown. An on/off field is shown even if the policy omits it, because such a field is consulted only
+ * when it matters for the exec. That is not true of `imageFiles`, which is consulted for every ordinary program, so an
+ * omitted `imageFiles` is not shown.
  */
 function isWorthAStep({ setting, isOfCaller }: MatcherStep, rules: ExecutableRules): boolean {
   if (rules[setting] !== undefined || setting === 'allowedCommands' || isOfCaller === true) return true;
@@ -247,7 +248,8 @@ function* modeSteps(
   { labels, nowMs }: JudgedExec,
 ): Generator<ExplainedStep> {
   const { ownMode, exceptions } = rules;
-  // If an exception sets the mode, it overrules the container's own mode, and the exception's step already shows it.
+  // Show the container's own mode only if no exception sets a mode. An exception's mode overrules the container's mode,
+  // and `explain` already shows it on the line about that exception.
   if (ownMode !== undefined && exceptions.every(({ mode }) => mode === undefined))
     yield { question: 'Does the container have its own mode?', answer: `yes: ${ownMode}` };
   if (!isCanary(labels)) return;

@@ -51,12 +51,21 @@ export interface ExecVerdict {
   readonly resolvedPath: string;
   /** The entry of `assumptions` that concerns the file's state, such as "it is an unchanged file of the image". */
   readonly assumption?: string | undefined;
-  /** The entry of `assumptions` about the caller. It is set only if the exec is not a violation. */
+  /**
+   * What the answer assumes about the program that makes the exec. The same text is also in `assumptions`. It is set
+   * only if the exec is not a violation.
+   */
   readonly callerAssumption?: string | undefined;
   readonly steps: readonly ExplainedStep[];
-  /** The allowed paths that have the same file name as the exec's path, which may be a link to one of them. */
+  /**
+   * The allowed paths that end in the same file name as the exec's path. The exec's path may be a symbolic link to one
+   * of them, as `/bin/ls` often is to `/usr/bin/ls`.
+   */
   readonly sameName: readonly ExecutablePath[];
-  /** The name of the namespace's default policy, if that policy applies to the container. */
+  /**
+   * The name of the policy with `binding.namespaceDefault`, if that policy applies to the container. Such a policy
+   * covers the pods that name no policy in their label.
+   */
   readonly namespaceDefault?: string | undefined;
   /** The issue that a policy's status lists for the pod's node, for example that the policy is not loaded yet. */
   readonly nodeIssue?: NodeIssue | undefined;
@@ -86,7 +95,8 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
   const isViolation = objections.length > 0;
   const byPolicy = severityOf(file, applied) === DENIED ? 'denied' : 'runs';
 
-  // A trial never denies an exec, so the answer does not depend on whether the node has loaded it.
+  // Leave out trials when checking that the node has loaded the policies. A trial never denies an exec, so it cannot
+  // change the answer.
   const enforced = applied.filter(({ role }) => role !== 'trial').map(({ policy }) => policy);
   const former = byPolicy === 'denied' ? [] : exec.policies.filter(mayHaveApplied);
   const enforcement = { ...exec, subjects: [subject], former };
@@ -125,7 +135,10 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
   };
 }
 
-/** Returns the exec with its workload and image filled in. For a deleted pod, they come from the pod's violations. */
+/**
+ * Returns the exec with its workload and image filled in. If the pod has been deleted, the workload and the image are
+ * taken from one of the pod's violations.
+ */
 function toSubject(exec: JudgedExec) {
   const record = exec.policies
     .flatMap(recordsOf)
@@ -170,8 +183,9 @@ function outcomeOfViolation(
 }
 
 /**
- * Returns the allowed paths that have the same file name as an unlisted file, which may be a link to one of them.
- * Returns none if a violation has already shown which file the path refers to.
+ * Returns the allowed paths that end in the same file name as a path that is not allowed. For example, `/bin/ls` may be
+ * a symbolic link to the allowed `/usr/bin/ls`. Returns an empty list if a violation has already shown which file the
+ * path refers to.
  */
 function findSameName(known: KnownFile, link: Link, objections: readonly Objection[]): ExecutablePath[] {
   if ((known.stateRecord ?? known.callRecord ?? link.target) !== undefined) return [];
@@ -193,8 +207,8 @@ const OUTCOME_WORDS = {
 } as const satisfies Record<ExecVerdict['outcome'], string>;
 
 /**
- * Words the answer for all tools: "Runs", "Denied" or "Not confirmed", followed by the reason. The result contains a
- * tenant's paths, and is not escaped.
+ * Returns the sentence that tells the user whether an exec would run: "Runs", "Denied" or "Not confirmed", followed by
+ * the reason. The sentence contains paths that a tenant chose, so escape it before you print it.
  */
 export function describeVerdict(verdict: ExecVerdict): string {
   const { answer, note, outcome, assumptions, resolvedPath, basis } = verdict;
@@ -246,8 +260,8 @@ function outcomeOfPassing(file: RecordedExec, { applied, unresolved }: PolicySel
 }
 
 /**
- * Returns the first possible target of a link that the rules list, such as `/usr/bin/dash` for `/bin/sh`. Learning
- * lists resolved paths, so the rules show where the link leads in this image.
+ * Guesses where a symbolic link leads in this image, such as `/usr/bin/dash` for `/bin/sh`. It returns the first
+ * possible target that a policy lists. That is a good guess, because learning records paths with their links resolved.
  */
 function findListedTarget({ possible }: Link, applied: readonly AppliedPolicy[]) {
   const listed = new Set<string>(
@@ -275,9 +289,9 @@ function findLinkAssumption(
 }
 
 /**
- * Returns what the answer assumes about the file's state, such as "it is an unchanged file of the image", if another
- * state would change the answer. A state from a violation is only an assumption too, because the file may have changed
- * since, and a new pod has new volumes.
+ * Returns what the answer of `explain` assumes about the file's state, such as "it is an unchanged file of the image".
+ * Returns undefined if the state makes no difference to the answer. Even a state that a violation recorded is only an
+ * assumption, because the file may have changed since, and a new pod has new volumes.
  */
 function findFileAssumption(
   { file, stateRecord }: KnownFile,
@@ -304,8 +318,9 @@ function findFileAssumption(
 }
 
 /**
- * Returns a warning if init containers have run since a file on an `emptyDir` was denied. If they touched the file, the
- * kernel now takes it for a file that an init container wrote, and `initFiles: Allow` may let it run.
+ * Returns a warning if a file on an `emptyDir` was denied, and the pod's init containers have run again since then. If
+ * they touched the file, the kernel now treats it as written by an init container. A policy with `initFiles: Allow` may
+ * then let the file run.
  */
 function describeLaterInitRun(
   { file, stateRecord }: KnownFile,

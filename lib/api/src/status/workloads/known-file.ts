@@ -14,9 +14,10 @@ import type { PodWorkload } from '../../resources/workload.ts';
 import type { Writable } from '../../base/writable.ts';
 
 /**
- * The exec that a user asks about, with its container and policies. Facts that the user does not give come from the
- * pod's violations of the same path. If `fileState`, `caller` or `command` is given, it selects among those violations,
- * and describes the exec if none of them matches.
+ * An exec that a user asks about, as with `explain`, together with its container and policies. Facts that the user
+ * leaves out are taken from the pod's violations of the same path. If the user gives `fileState`, `caller` or
+ * `command`, only the violations with that value are used. If there is no such violation, the user's value is taken as
+ * it is.
  */
 export interface JudgedExec extends FileFacts, EnforcementFacts {
   readonly podName: string;
@@ -49,8 +50,8 @@ export interface JudgedExec extends FileFacts, EnforcementFacts {
 export interface PodVolume {
   readonly isReadOnly: boolean;
   /**
-   * Where the volume is stored, if it is an `emptyDir` that init containers fill. The setting `initFiles` covers only a
-   * volume on disk.
+   * Whether the volume is on disk or in memory. It is set only for an `emptyDir` that init containers fill. A policy's
+   * field `initFiles` can allow the files of such a volume only if the volume is on disk.
    */
   readonly initMedium?: 'disk' | 'memory' | undefined;
   /** The last time that one of the pod's init containers started, according to the pod's status. */
@@ -64,7 +65,10 @@ export interface KnownFile {
   readonly records: readonly ViolationRecord[];
   readonly stateRecord: ViolationRecord | undefined;
   readonly callRecord: ViolationRecord | undefined;
-  /** A violation in which the same file was loaded as a library, if the user asks about starting it as a program. */
+  /**
+   * A violation in which the same file was loaded as a library. It is set only if the user asks about starting the file
+   * as a program.
+   */
   readonly libraryRecord: ViolationRecord | undefined;
 }
 
@@ -73,8 +77,9 @@ const LIBRARY_NAME = /^\/memfd:|\.(?:so(?:\.\d+)*|node)(?: \(deleted\))?$/;
 const OTHER_USES = new Set<string | undefined>(['Library', 'Interpreter', 'Script']);
 
 /**
- * Returns what the user's question and the pod's violations show about a file and its caller. A violation from another
- * use of the file, such as loading it as a library, contributes only the file's state.
+ * Returns what is known about the file and the caller of an exec, from the user's input and the pod's violations. If a
+ * violation comes from another use of the file, such as loading it as a library, only the file's state is taken from
+ * that violation.
  */
 export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
   const { caller, command } = exec;
@@ -91,8 +96,9 @@ export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
     (each) =>
       (isLibrary ? each.loadedAs === 'Library' : !OTHER_USES.has(each.loadedAs)) && isOfCall(each, exec),
   );
-  // An alert suggests an `explain` command that names only the caller. In that case, take the arguments from that
-  // caller's active violation. Acknowledged violations are skipped, because they say nothing about the next call.
+  // If the user names a caller but no command, take the arguments from that caller's active violation. The `explain`
+  // command that an alert suggests has this form. Skip acknowledged violations, because their arguments say nothing
+  // about the next exec.
   const active = new Set(exec.policies.flatMap(({ status }) => status?.violations ?? []));
   const selected =
     caller !== undefined && command === undefined ? fitting.find((each) => active.has(each)) : undefined;
@@ -135,7 +141,10 @@ function isOfCall(record: ViolationRecord, { caller, command }: JudgedExec): boo
   return isEqual || mayStandFor(toCallFacts(record).command ?? [], command);
 }
 
-/** Returns the state of the file. It is taken from a violation, else from the pod's volumes, else from the question. */
+/**
+ * Returns the state of the file, such as whether it has drifted or is on a volume. A recorded violation is the best
+ * source. Otherwise the state comes from the pod's volumes, and failing that, from what the user specified.
+ */
 function toFileState(exec: JudgedExec, stateRecord: ViolationRecord | undefined): FileFacts {
   const { volume } = exec;
   const assumed = isChanged(exec.fileState) ? 'Changed' : 'Left';
@@ -151,7 +160,8 @@ function toReason(
   { isCallGiven }: { readonly isCallGiven: boolean },
 ): RecordedExec['reason'] {
   if (path.startsWith('/memfd:')) return 'Memfd';
-  // The reasons `Caller` and `Command` apply only to the recorded call, and the user is asking about another call.
+  // The user has named a caller or a command. The recorded reason `Caller` or `Command` then does not carry over,
+  // because it holds only for the caller and the arguments that the violation recorded.
   if (isCallGiven && isConditionReason(record?.reason)) return undefined;
   return record?.reason;
 }
@@ -180,7 +190,8 @@ function findOwnRecords(exec: JudgedExec, path: string): readonly ViolationRecor
     (workload !== undefined &&
       record.workloadKind === workload.kind &&
       record.workloadName === workload.name);
-  // Restarting a container restores the files of its image, so a modification in an earlier container is irrelevant.
+  // Ignore a violation for a modified file if it comes from an earlier instance of the container. Restarting the
+  // container has restored the files of its image, so the file is no longer modified.
   const isUndone = ({ fileState, containerId: recorded = '' }: ViolationRecord): boolean =>
     (fileState === 'Modified' || fileState === 'Metadata') && containerId?.includes(recorded) === false;
   return exec.policies

@@ -12,9 +12,12 @@ import type { EvidenceGap, EvidenceGaps, EvidenceSubject } from '../violations/e
 const REPORT_DELAY_MS = 5_000;
 
 export interface Monitoring {
-  /** The time since which a policy has been reporting violations of the new rules, or Infinity if no policy does. */
+  /**
+   * The time since which a policy has been reporting violations of the rules that protect mode would enforce. It is
+   * Infinity if no policy reports them.
+   */
   readonly rulesSinceMs: number;
-  /** The reasons why the status of the reporting policy may be missing violations. */
+  /** The reasons why violations may be missing from the status of the policy that monitors the workload. */
   readonly gaps: EvidenceGaps;
   readonly nowMs: number;
 }
@@ -41,12 +44,13 @@ export interface SucceededRun {
   readonly problem?: PodProblem | undefined;
 }
 
-/** The pods, successful runs and creation times that the cluster still shows for one workload. */
+/** What the cluster still shows of one workload's past: its pods, its successful Jobs, and when it was created. */
 export interface WorkloadHistory {
   readonly workload: PodWorkload;
   /**
-   * The creation time of the workload's object. If that object is missing, these are the creation times of what remains
-   * of the workload: its pods, owned objects, violations and proposal.
+   * Times at which the workload is known to have existed. This is normally just the creation time of its object, such
+   * as the Deployment. If that object is missing, the times come from the workload's pods, owned objects, violations
+   * and proposal.
    */
   readonly knownAtMs: readonly number[];
   readonly pods: readonly ObservedPod[];
@@ -55,37 +59,43 @@ export interface WorkloadHistory {
 
 export interface WorkloadFamily extends WorkloadHistory, Pick<EvidenceSubject, 'images'> {
   readonly naming: Naming;
-  /** The other Jobs, or other Deployments generated for each version (as by Knative), that use the same images. */
+  /**
+   * The related workloads that use the same images. For a Job, these are other Jobs. For a Deployment that an operator
+   * such as Knative generates for each version, these are the other generated Deployments.
+   */
   readonly relatives: readonly WorkloadHistory[];
 }
 
 export interface Observation {
   /**
    * The time since which the workload has been monitored. It is the latest of three times: the workload's creation, the
-   * start of the current rules, and the last time that violations may have been missed (`gap`). It is in the future
-   * while a temporary exception hides violations.
+   * start of the current rules, and the last time that violations may have been missed (`gap`). It can be in the
+   * future, because execs that a temporary exception allows are missed until that exception ends.
    */
   readonly sinceMs: number;
   /** The latest reason why violations of the workload may be missing, such as a full status or stricter rules. */
   readonly gap: EvidenceGap | undefined;
   /**
-   * The workload's pods and successful runs. If none of its pods is running, this includes those of other Jobs or
-   * generated Deployments with the same images.
+   * The workload's pods, including stand-ins for the deleted pods of successful Jobs. If no pod of the workload is
+   * running, the list also has the pods of its `relatives`, such as other Jobs with the same images.
    */
   readonly pods: readonly ObservedPod[];
   /**
-   * The entries of `pods` that were created after the current rules began to apply, and after the last time that
-   * violations may have been missed (`gap`).
+   * The pods in `pods` that have been monitored for their whole life. They were created after the current rules began
+   * to apply, and after the last time that violations may have been missed (`gap`).
    */
   readonly newPods: readonly ObservedPod[];
-  /** The creation time of the newest of `newPods` that has finished starting on a node which checked it. */
+  /**
+   * The creation time of the latest pod whose whole startup was monitored, or undefined if there is no such pod. The
+   * pod must be in `newPods`, must have finished starting, and must have been checked by its node.
+   */
   readonly lastStartMs: number | undefined;
 }
 
 /**
- * Returns since when a workload has been monitored, and which of its pods have started since then. From `sinceMs` on,
- * the status shows every violation of the current rules that an agent has delivered. Time without any pod counts too,
- * and neither a rollout nor a pod that started unchecked resets it.
+ * Returns since when a workload has been monitored (`sinceMs`), and which of its pods have started since then. From
+ * that time on, the status shows every violation of the current rules that an agent has delivered. Periods in which the
+ * workload had no pod count as monitored. Neither a rollout nor a pod that started unchecked changes `sinceMs`.
  */
 export function observeWorkload(
   { rulesSinceMs, gaps, nowMs }: Monitoring,
@@ -95,8 +105,8 @@ export function observeWorkload(
   const [gap] = gaps.of({ workload, images, relatives: relatives.map((each) => each.workload) });
   const completeSinceMs = Math.max(rulesSinceMs, gap?.lostMs ?? 0);
 
-  // A finished Job or a replaced version of a workload never starts again. So if the workload has no running pod, the
-  // pods of the related workloads with the same images count for it.
+  // A finished Job or a replaced version of a workload never starts another pod, so it could never become ready by
+  // itself. If the workload has no running pod, therefore also use the pods of related workloads with the same images.
   const members = family.pods.some(isRunning) ? [family] : [family, ...relatives];
   const pods = members.flatMap(listPodsAndRuns);
   // A pod's creation time is rounded down to whole seconds. A pod from the same second as `completeSinceMs` may have
@@ -114,9 +124,9 @@ export function isRunning({ phase }: ObservedPod): boolean {
 }
 
 /**
- * Whether a pod has finished starting. A pod of a CronJob counts only once it has succeeded. A CronJob can have been
- * monitored for long enough before its first run even begins, so only the end of a run shows that all its execs were
- * seen.
+ * Whether a pod has finished starting. A CronJob's pod must also have succeeded. A CronJob's required monitoring time
+ * can pass before its first Job even begins, so the CronJob would otherwise be ready for protect mode before that Job
+ * has made all its execs.
  */
 export function hasStarted({ startedMs, phase }: ObservedPod, { kind }: PodWorkload): boolean {
   return kind === 'CronJob' ? phase === 'Succeeded' : startedMs !== undefined;
@@ -128,8 +138,9 @@ function isSeenStart(pod: ObservedPod, workload: PodWorkload, nowMs: number): bo
 }
 
 /**
- * Returns the pods of a workload, plus an entry for each successful run whose pod was deleted. An existing pod is
- * preferred to its run, because the pod also shows whether its node checked it.
+ * Returns the pods of a workload. For each successful Job whose pod has been deleted, the result includes a stand-in
+ * pod that is built from the Job's times. If the real pod still exists, no stand-in is added, because only the real pod
+ * shows whether its node checked its execs.
  */
 function listPodsAndRuns({ pods, runs }: WorkloadHistory): ObservedPod[] {
   const all = [...pods];
@@ -140,14 +151,17 @@ function listPodsAndRuns({ pods, runs }: WorkloadHistory): ObservedPod[] {
   return all;
 }
 
-/** Returns the time at which a workload was first seen, or 0 if its age should not limit the monitored time. */
+/**
+ * Returns the time at which a workload was created, because it cannot have been monitored before then. Returns 0 if
+ * that time is unknown or should be ignored.
+ */
 function findCreation(
   family: WorkloadFamily,
   members: readonly WorkloadHistory[],
   pods: readonly ObservedPod[],
 ): number {
-  // Each Job is a new object, so it might never be old enough to count as monitored for long enough. Ignore its age
-  // once a pod has succeeded, because all of its execs were seen by then.
+  // Each Job is a new object, so a Job might never be old enough to be ready for protect mode. Once one of its pods has
+  // succeeded, that pod has made all its execs, so ignore the Job's age.
   if (family.naming === 'run' && pods.some(({ phase }) => phase === 'Succeeded')) return 0;
   const counted = family.naming === 'revision' ? [family, ...family.relatives] : members;
   const times = counted.flatMap(({ knownAtMs }) => knownAtMs);

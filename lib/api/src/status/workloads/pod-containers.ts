@@ -113,7 +113,10 @@ export function imagesOf({
   return images;
 }
 
-/** Returns the image name in a container's status, if it names another repository than the pod's spec does. */
+/**
+ * Returns the image name that a container's status shows, if its repository differs from the one in the pod's spec.
+ * Otherwise returns undefined.
+ */
 export function otherImageName(pod: PodWithContainers, container: string): string | undefined {
   const {
     initContainerStatuses = [],
@@ -128,8 +131,9 @@ export function otherImageName(pod: PodWithContainers, container: string): strin
 }
 
 /**
- * Returns the latest Event that each agent recorded for each container, the oldest first. An older Event is kept too if
- * it says that the container started before its policy was enforced. Those Events come first in the result.
+ * Returns the latest Event that each agent recorded for each container, sorted from old to new. The result also
+ * includes every earlier Event which says that a container started before its policy was enforced. Those earlier Events
+ * come first.
  */
 export function toContainerEvents(events: readonly AgentEvent[]): readonly ContainerEvent[] {
   const timeOf = ({ lastTimestamp = '' }: AgentEvent): number => Date.parse(lastTimestamp) || 0;
@@ -182,7 +186,8 @@ export function eventsOfPod(
 }
 
 /**
- * Returns the reason why the agent refused a container of a pod or cannot check it, if there is one.
+ * Returns the reason why the agent kept one of a pod's containers from starting, or cannot check its execs. Returns
+ * undefined if there is no such problem.
  * @param events the Events of this pod, or undefined if they cannot be listed
  */
 export function findPodProblem(
@@ -193,8 +198,8 @@ export function findPodProblem(
   // Events the pod cannot be called protected.
   if (refusal === undefined && events === undefined && runtimeClassName !== '')
     return `RuntimeClass ${runtimeClassName} may not be enforceable; permission to list Events is required to verify it`;
-  // An Event about a refusal is preferred to the container's status. It has the reason without the runtime's wording,
-  // and some runtimes leave the refusal out of the status.
+  // If the agent refused to let a container start, prefer the agent's Event to the message in the container's status.
+  // The Event gives the reason without the runtime's own wording, and some runtimes leave the reason out of the status.
   const isRefused = ({ reason, fieldPath }: ContainerEvent): boolean =>
     reason === CONTAINER_EVENT.refused && !running.map(containerFieldPath).includes(fieldPath);
   return events?.find((event) => isUnchecked(event) || isRefused(event))?.message ?? refusal;

@@ -14,13 +14,13 @@ const LEAST_START_MS = 600_000;
  * The reasons why a workload will not become ready by itself, so that the user must decide whether to protect it.
  * - `acknowledged`: all violations that would be denied were acknowledged instead of allowed.
  * - `intruder`: a violation looks like an attack.
- * - `noGrant`: no narrow exception allows what the workload runs.
- * - `notRepeated`: a shell whose command was not recorded has not run again.
- * - `unrecordable`: redaction hides whether a shell command is allowed.
- * - `noStart`: no pod has started under monitoring, and no command would start one.
+ * - `noGrant`: the plugin cannot suggest an exception that allows just what the workload runs.
+ * - `notRepeated`: a shell ran while commands were not recorded, and has not run again since.
+ * - `unrecordable`: a part of a shell command is redacted, so it is unknown whether the command is allowed.
+ * - `noStart`: no pod has started while it was monitored, and the plugin has no command that would start one.
  * - `youngRun`: each one-off pod may end before it has been monitored for long enough.
- * - `runUnderWay`: a CronJob's active run hides when its last successful run began.
- * - `notEnforced`: the workload's node does not check it.
+ * - `runUnderWay`: a CronJob has a running Job, so its status does not show when its last successful Job began.
+ * - `notEnforced`: the workload's node does not check its execs.
  * - `unreachableNode`: the workload has or had a pod on a node that Kubernetes cannot reach.
  */
 export type ProtectCause =
@@ -57,11 +57,14 @@ export type ReadinessStep =
 export interface StepFacts {
   readonly kind: string;
   readonly naming: Naming;
-  /** Whether the workload has acknowledged violations, and protect mode would deny none of its active ones. */
+  /**
+   * Whether only acknowledged violations stand in the way of protect mode. That is so if the workload has acknowledged
+   * violations, and protect mode would deny none of its active violations.
+   */
   readonly isAcknowledged: boolean;
   /**
-   * Whether a command of the plugin can allow the execs that would be denied, or begin to record their arguments. This
-   * is a function because it is slow, and is not always needed.
+   * Returns whether the plugin can suggest a command that allows the execs that would be denied, or that starts
+   * recording their arguments. This is a function because the answer is slow to compute, and is not always needed.
    */
   readonly hasGrant: () => boolean;
   readonly leastObservedMs: number;
@@ -69,10 +72,11 @@ export interface StepFacts {
 }
 
 /**
- * Returns the next step that brings a workload closer to protect mode. More steps can follow, such as waiting after a
- * restart. Once the nodes answer and no more violations are lost, the last step is always to run
- * `protect --ready-after` again (`round`), or to decide whether to protect the workload although it is not ready
- * (`protect`).
+ * Returns what the user should do next to bring a workload into protect mode, such as restarting it or waiting. The
+ * user may have to do several such things in turn. Provided that the nodes answer and no more violations are lost, the
+ * sequence always ends with one of two results:
+ * - `round`: run `protect --ready-after` again.
+ * - `protect`: decide whether to protect the workload although it is not ready.
  */
 export function chooseStep(readiness: Readiness, facts: StepFacts): ReadinessStep {
   const { denied, problem, observation } = readiness;
@@ -87,7 +91,8 @@ export function chooseStep(readiness: Readiness, facts: StepFacts): ReadinessSte
     if (gap.cause === 'grant' && gap.lostMs > facts.nowMs)
       return { kind: 'date', atMs: gap.lostMs, awaits: 'endOfGrant' };
     if (gap.cause === 'shellCommand' && facts.hasGrant()) return { kind: 'grant' };
-    // The arguments were recorded, but a part was redacted. A restart would not help, as it would be redacted again.
+    // The violation has its arguments, but redaction has hidden a part of them. Do not suggest restarting the workload
+    // to record them again, because the same part would be hidden again.
     if (gap.record?.arguments !== undefined) return { kind: 'protect', cause: 'unrecordable' };
   }
   if (lastStartMs === undefined) return chooseStart(readiness, facts);
@@ -109,8 +114,8 @@ function chooseForDenials(readiness: Readiness, facts: StepFacts): ReadinessStep
   );
   if (obstacle?.cause !== 'shell' || !isUnrecorded) return { kind: 'protect', cause: 'noGrant' };
 
-  // These shells ran before the policy began to record arguments. Their commands will be recorded when they run again,
-  // at the next start of a pod or on a schedule.
+  // The denied execs are shells that ran before the policy began to record arguments. Wait until they run again, so
+  // that their commands are recorded. That may happen at the next start of a pod, or on a schedule.
   const seenMs = Math.max(...denied.map(({ exec }) => Date.parse(exec.lastObservedTimestamp ?? '') || 0));
   if ((observation.lastStartMs ?? 0) <= seenMs) return chooseStart(readiness, facts);
   const atMs = Math.max(seenMs, observation.sinceMs) + facts.leastObservedMs;
@@ -137,8 +142,9 @@ function chooseStart(readiness: Readiness, facts: StepFacts): ReadinessStep {
     nowMs < fromMs + Math.max(leastObservedMs, LEAST_START_MS)
       ? { kind: 'start' }
       : { kind: 'protect', cause };
-  // A run of the CronJob has succeeded since monitoring began, but it may have started before that. If runs overlap and
-  // their pods are deleted, the start of a later run may never be known either. So wait only for a limited time.
+  // A Job has succeeded since monitoring began, but it was created earlier, so its startup was not monitored. If a
+  // CronJob's Jobs overlap and their pods are deleted, no later Job may prove a monitored startup either. So wait for
+  // one only for a limited time, and then let the user decide.
   const hasSucceeded = pods.some(
     ({ phase, startedMs = 0, createdMs }) =>
       phase === 'Succeeded' && createdMs <= sinceMs && startedMs > sinceMs,
@@ -148,8 +154,8 @@ function chooseStart(readiness: Readiness, facts: StepFacts): ReadinessStep {
   const starting = newPods.find(({ phase, problem }) => phase !== 'Failed' && problem === undefined);
   if (starting !== undefined && lastStartMs === undefined) return awaitFrom(starting.createdMs);
   if (kind === 'CronJob') return awaitFrom(sinceMs);
-  // The finished pods of this one-off workload are not deleted, so its next pod will show a monitored start. Wait for
-  // it.
+  // This Job or other one-off workload keeps its finished pods. Its next pod will therefore still be there to prove
+  // that a startup was monitored, so wait for that pod.
   const keepsRuns = naming === 'run' && pods.some(({ phase }) => phase === 'Succeeded');
   if (keepsRuns && observation.gap !== undefined) return awaitFrom(sinceMs);
   // A one-off pod is not replaced when it is deleted, so a restart is suggested only for other workloads.

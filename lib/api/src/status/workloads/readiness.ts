@@ -20,8 +20,9 @@ import {
 } from './observation.ts';
 
 /**
- * The causes that keep a workload from being ready for protect mode, each with the answer that it leads to. If several
- * apply, the first is reported.
+ * The causes that keep a workload from being ready for protect mode. `needsChange` means that the policy or the
+ * workload must change first, and `cannotBeJudged` means that too little is known. If several causes apply, the first
+ * one is reported.
  */
 export const READINESS_CAUSES = {
   intrusion: 'needsChange',
@@ -42,8 +43,8 @@ const UNTRACKED: PodProblem = {
 };
 
 /**
- * A planned switch of one namespace's policy to protect mode, with the time for which workloads must be monitored
- * first.
+ * A planned switch of one namespace's policy to protect mode. A workload must have been monitored for `leastObservedMs`
+ * before it is ready for that switch.
  */
 export interface ProtectionChange extends RuleChange {
   readonly leastObservedMs: number;
@@ -51,15 +52,17 @@ export interface ProtectionChange extends RuleChange {
 
 export interface ObservedWorkload<Other extends KnownExec> extends WorkloadFamily, KnownExecs<Other> {
   /**
-   * Set if the policy's status may be older than its rules. Such a status does not show yet whether the last edit made
-   * the rules stricter.
+   * Set if the policy may have been edited since its status was written. The workload then cannot be called ready for
+   * protect mode, because the status does not show yet whether that edit made the rules stricter.
    */
   readonly statusProblem: EnforcementProblem | undefined;
 }
 
 interface Obstacle {
   readonly cause: ReadinessCause;
-  /** A clause that explains the cause to the user. It can contain a tenant's paths. */
+  /**
+   * The part of a sentence that tells the user why the workload is not ready. It can contain paths that a tenant chose.
+   */
   readonly reason: string;
 }
 
@@ -79,8 +82,8 @@ export interface Readiness<Other extends KnownExec = KnownExec> extends Denials<
  * - The policy's status is up to date.
  * - One of its pods started while the policy was monitoring it.
  * - It has been monitored for `leastObservedMs`.
- * Protect mode then allows what the workload runs at startup, and what it ran in that time. The check promises nothing
- * about a rarer task, a new argument, a new image, or an exec that no agent saw.
+ * Protect mode then allows what the workload runs at startup, and what it ran while it was monitored. Protect mode may
+ * still deny a rarer task, a new argument, a program of a new image, or an exec that no agent saw.
  */
 export function checkReadiness<Other extends KnownExec>(
   change: ProtectionChange,
@@ -104,8 +107,9 @@ export function checkReadiness<Other extends KnownExec>(
 }
 
 /**
- * Describes the execs that would be denied, if there are any. If violations may have been lost and no pod has started
- * since then, the message mentions that too, because the workload may need more than the listed execs.
+ * Describes the execs that protect mode would deny, or returns undefined if there are none. The description also says
+ * if violations may have been lost and no pod has started since then. In that case, allowing the described execs may
+ * not be enough.
  */
 function findNeed(
   change: ProtectionChange,
@@ -122,8 +126,8 @@ function findProblem(
   { pods, newPods, lastStartMs }: Observation,
 ): PodProblem | undefined {
   if (lastStartMs === undefined) return newPods.find(({ problem }) => problem !== undefined)?.problem;
-  // One pod has started under monitoring. That is not enough while the node of another pod does not answer, because
-  // that node can hold violations that no other replica has.
+  // One pod has started while it was monitored. The workload is still not ready if the node of another pod does not
+  // answer, because that node may hold violations that it has not reported yet.
   return pods.find((pod) => isRunning(pod) && pod.problem?.kind === 'notConfirmed')?.problem ?? statusProblem;
 }
 
@@ -132,9 +136,9 @@ function describeMissingStart(
   { workload }: WorkloadFamily,
   { gap, pods, newPods }: Observation,
 ): Obstacle {
-  // Adding the rules with `protect` also creates an entry of `lostEvidence` for the namespace. If all pods are older
-  // than the rules, do not report lost violations. The simpler reason is that the pods started before the rules
-  // applied.
+  // When `protect` adds rules, `status.lostEvidence` records that earlier violations in the namespace are unknown. If
+  // all pods are older than the rules, do not tell the user that violations were lost. Give the simpler explanation
+  // instead, which is that the pods started before the rules applied.
   const isGapOfRules = gap?.cause === 'namespace' && pods.every(({ createdMs }) => createdMs <= rulesSinceMs);
   if (gap !== undefined && !isGapOfRules)
     return {

@@ -1,4 +1,7 @@
-/** The reasons why a container can run unchecked, with their descriptions. An agent reports the key in its metrics. */
+/**
+ * The reasons why the execs of a running container may not be checked, each with a description for the user. The
+ * agent's metrics use the keys.
+ */
 const CAUSES = {
   policyUnread: 'the agent could not get a policy of the namespace from the API server',
   policyNotLoaded: 'a policy is missing, or has failed to load on the node',

@@ -1,4 +1,5 @@
-// Decides which policies protect a workload. The alert on lost protection compares the result over time.
+// Decides which policies protect a workload. An alert fires if a later result shows that the workload has lost
+// protection.
 import type { PodVerdict } from './workload-state.ts';
 
 export interface Protection {
@@ -9,9 +10,9 @@ export interface Protection {
 }
 
 /**
- * Returns the protection of a workload after one more of its pods is taken into account. A pod whose node has not
- * confirmed its policies is ignored, because that node still enforces what it last loaded. The result therefore stays
- * undefined while all pods are unconfirmed.
+ * Adds one more pod to the summary of which policies protect a workload. `others` is the summary of the pods so far. A
+ * pod in the state "not confirmed" is skipped, because its node still enforces the rules that it last loaded. The
+ * result is undefined as long as every pod has been skipped.
  */
 export function addPodProtection(others: Protection | undefined, pod: PodVerdict): Protection | undefined {
   if (pod.state === 'unknown' || pod.state === 'exempt') return others;

@@ -64,9 +64,10 @@ export interface JudgedWorkload extends WorkloadReference, ExplainedState {
 }
 
 /**
- * Returns a Report for each workload of a namespace that has pods or active violations. Violations give one result for
- * each policy, container, executable and action, and for each caller if a rule on callers or arguments was violated.
- * Results contain no counts and no pod names, so a repeated violation changes nothing and causes no notification.
+ * Returns a `Report` object (openreports.io) for each workload of a namespace that has pods or active violations.
+ * Violations share one result in the Report if they have the same policy, container, executable and action. If a rule
+ * on callers or arguments was violated, the caller must be the same too. Results contain no counts and no pod names, so
+ * that a repeated violation does not change the Report and trigger another notification.
  */
 export function toWorkloadReports(
   namespace: string,
@@ -177,9 +178,9 @@ function toViolationResults(identity: readonly string[], findings: readonly Find
 }
 
 /**
- * Returns the results of a Report that describe the workload's state rather than its violations. The state `unknown`
- * ("not confirmed") gets no result. The kernel still enforces in that state, and every policy edit or agent restart
- * causes it briefly, which would rewrite all affected Reports.
+ * Returns the results of a Report that describe the workload's state, such as "without a policy". The state `unknown`
+ * ("not confirmed") gets no result, because the kernel still enforces the rules that it last loaded. Also, every policy
+ * edit or agent restart briefly causes that state, and each would otherwise rewrite many Reports.
  * @param unviolated the workload's policies that have no active violation by this workload
  */
 function toStateResults(

@@ -63,8 +63,8 @@ export interface PodVerdict extends ExplainedState {
   /** The policies that apply to at least one of the pod's containers. */
   readonly policies: readonly PodPolicy[];
   /**
-   * The mode of the pod's containers, or `mixed` if they differ. A container is in protect mode if any of its policies
-   * is. The field is undefined if no policy checks any container.
+   * The mode of the pod's containers, or `mixed` if their modes differ. A container with several policies counts as
+   * `protect` if at least one policy is in protect mode. The field is undefined if no policy checks any container.
    */
   readonly mode: PodPolicy['mode'] | undefined;
   /**
@@ -117,16 +117,17 @@ export function judgePod(
     };
   }
   /**
-   * Returns the given state for a pod that is not fully protected. If the pod's node may still enforce a policy that no
-   * longer applies, it returns that problem instead. A protected pod needs no such check, because such a policy can
-   * only deny more.
+   * Returns `state` as the result for a pod that is not fully protected. But the pod's node may still enforce a policy
+   * that no longer applies to the pod, and the result then reports that problem instead. A protected pod needs no such
+   * check, because a leftover policy cannot make it less protected.
    */
   function toUnprotectedVerdict(state: PodState, note = ''): PodVerdict {
     const former = findFormerProblem(enforcement);
     return former === undefined ? toVerdict(state, note) : toProblemVerdict(former);
   }
 
-  // `isExempt` and `unresolved` are the same for all containers of the pod, so an empty container name is enough.
+  // `selectPolicies` takes a container, but `isExempt` and `unresolved` are the same for all containers of the pod. Any
+  // container name will do, so pass an empty one.
   const { isExempt, unresolved } = selectPolicies(subjectOf(''), named, others);
   if (isExempt && policies.length === 0) return toVerdict('exempt');
   if (unresolved?.kind === 'invalid') return toVerdict('notEnforceable', unresolved.message);
@@ -167,7 +168,10 @@ function listPoliciesToConfirm(
   return [...policies];
 }
 
-/** Returns the state that the rules give a pod, assuming that its node has confirmed all of them. */
+/**
+ * Returns the state of a pod, such as `protected` or `monitored`, from its policies alone. It assumes that the pod's
+ * node enforces those policies.
+ */
 function judgeRules(containers: readonly JudgedContainer[]): ExplainedState {
   const namesOf = (some: readonly { readonly name: string }[]) => some.map(({ name }) => name).join(', ');
   const unrestricted = containers.filter(({ enforced }) => enforced.length === 0);
@@ -189,7 +193,10 @@ function judgeRules(containers: readonly JudgedContainer[]): ExplainedState {
   return { state: 'protected', note: '' };
 }
 
-/** Returns a note on when the first temporary exception for monitor mode ends, or an empty string if there is none. */
+/**
+ * Returns a note such as "in monitor mode until TIME", if a temporary exception keeps a container in monitor mode. With
+ * several such exceptions, it names the earliest end. With none, it returns an empty string.
+ */
 function describeOpening(containers: readonly JudgedContainer[]): string {
   const ends = containers
     .flatMap(({ enforced }) => enforced)
