@@ -13,7 +13,7 @@ const TITLE = /^(\w+) ([\w-]+)\/([\w-]+)/;
 const SCOPE_NAME = / --(?:workload|image) \S+(\/\S+)/;
 const RESTART = /^ +kubectl .*(rollout restart|delete pod)/m;
 /** What no grant should end. */
-const TEAM_MATTER = /may be an attack,|may have written|no entry can list|no rule can allow/;
+const TEAM_MATTER = /may be an attack,|may have written|no rule can allow/;
 /** `policy protect` gives up the verdict, so the administrator does not run it in the first rounds. */
 const ROUNDS_BEFORE_LAST_RESORT = 2;
 

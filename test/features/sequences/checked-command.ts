@@ -11,8 +11,12 @@ import type { LaterField } from '../../harness/memory-cluster/later-release.ts';
 
 /** How the output says that a policy stops denying. */
 const STOPS_DENYING = /"monitor" mode|monitor mode|only reports|unbound|deleted|no longer applies/;
-/** How a preview says that it cannot name what will be denied. */
-const UNTRIED = 'it is not known wh';
+/**
+ * How a preview says that it cannot name what will be denied. The advice on single workloads also says that something
+ * "is not known", and must not match, because a match excuses the whole preview.
+ */
+const UNTRIED =
+  /it is not known (what|which programs) protect mode|may deny calls that the workload has begun/;
 /** How a deletion says that it has not waited for every node. */
 const MAY_STILL_DENY = 'have not confirmed the change, and may still deny';
 /** How break glass says that it has not waited, because no controller runs. */
@@ -137,5 +141,5 @@ function isLossNamed(world: World, { application, exec }: Right, meaning: Meanin
   if (meaning.tightens === 'asked' || application.habit !== exec || world.isDisturbed) return true;
   const namesIt = (line: string): boolean =>
     line.includes(EXECS[exec].path) && line.includes(application.name);
-  return output.includes(UNTRIED) || output.split('\n').some(namesIt);
+  return UNTRIED.test(output) || output.split('\n').some(namesIt);
 }

@@ -51,7 +51,7 @@ async function apply(world: World, file: KubeObject): Promise<void> {
   // Warnings and Events need the controller.
   if (world.isDisturbed) return;
   const isChanged = before.symmetricDifference(new Set(listOpenings())).size > 0;
-  if (isChanged !== warnings.some((each) => /^this write \w+ the opening/.test(each)))
+  if (isChanged !== warnings.some((each) => /^this write \w+ temporary monitor mode /.test(each)))
     world.report('the warnings for a file contradict what it does to openings', ...before, ...warnings);
   await world.pause();
   const isRecorded = cluster.log

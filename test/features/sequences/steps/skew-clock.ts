@@ -6,6 +6,8 @@ const MINUTE_MS = 60_000;
 const OPEN_MS = 10 * MINUTE_MS;
 /** The `Date` header and the end both have whole seconds. */
 const TOLERANCE_MS = 3_000;
+const PRINTED_END = /^Switched .* to monitor mode until (\d\S+Z) /gm;
+const NOTHING_CHANGED = 'Nothing was changed';
 
 /** The user's clock is wrong from now on, for every command and check. An opening still ends when it should. */
 export const SKEW_CLOCK: StepKind = {
@@ -20,7 +22,10 @@ export const SKEW_CLOCK: StepKind = {
       world,
       `unprotect deploy/${name} -n ${namespace} --for 10m --reason test`.split(' '),
     );
-    for (const [, end = ''] of run.output.matchAll(/it only reports until (\S+)/g)) {
+    const ends = Array.from(run.output.matchAll(PRINTED_END), ([, end = '']) => end);
+    if (run.code === 0 && !world.isDisturbed && ends.length === 0 && !run.output.includes(NOTHING_CHANGED))
+      reportCommand(world, run, 'does not say when monitor mode ends');
+    for (const end of ends) {
       const grantedAtMs = Date.parse(end) - OPEN_MS;
       if (grantedAtMs < startMs - TOLERANCE_MS || grantedAtMs > Date.now() + TOLERANCE_MS)
         reportCommand(world, run, "computes its end by the user's clock");
