@@ -2,8 +2,8 @@
 // agents have reported for an object are called entries here. They stay in memory until they are written to its status.
 //
 // Each object is normally reconciled at most once per update interval. One write takes the entries of one node after
-// another until it has 2,000, and begins with the nodes whose violations should be shown early. If entries are left
-// over, further writes follow at once.
+// another until it has at least 2,000, and begins with the nodes whose violations should be shown early. If entries are
+// left over, further writes follow at once.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';

@@ -135,7 +135,7 @@ export function toBlindProtection(
   };
 }
 
-/** Returns whether the user asks only for protect mode, and for no new rules. */
+/** Returns whether the request is for protect mode and has no `additions`. The caller must check the other options. */
 export function isOnlyProtectMode({ mode, additions = {} }: ClusterRequest): boolean {
   return mode === 'protect' && hasNoSettings(additions);
 }

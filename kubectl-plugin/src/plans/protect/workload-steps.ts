@@ -232,7 +232,7 @@ function findUnbindStep(workload: WorkloadDetails, own: WorkloadPolicy): Workloa
 
 /**
  * Returns the executables in a policy's unacknowledged violations that protect mode would deny. Acknowledged violations
- * are left out, because the user has decided not to allow them.
+ * are left out, because the user has already reviewed them. Execs that only a temporary exception allows are included.
  */
 export function findActiveDenials({ metadata, spec, status }: WorkloadPolicy): readonly string[] {
   if (status === undefined) return [];

@@ -52,6 +52,7 @@ export function calledBy(wanted: string, observations: readonly Observation[]): 
 
 /**
  * Returns the programs of probes and hooks that the agents saw in a container's pods, but that `podSpec` does not name.
+ * The result is empty if `podSpec` lacks the container.
  */
 export function findUndeclaredPrograms(
   { status }: WorkloadPolicyProposal,

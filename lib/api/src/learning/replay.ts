@@ -32,7 +32,10 @@ export interface Replay {
    * programs it does not list.
    */
   readonly notes: readonly string[];
-  /** A note for each program that the container wrote itself. It says whether the policy allows it, and how it ran. */
+  /**
+   * Notes on programs that the container wrote itself: one for each entry that the promotion adds to `allowedDrift`,
+   * and one for each learned program that the policy denies on purpose. Each note also says how the program ran.
+   */
   readonly driftNotes: readonly string[];
   /** Short phrases that summarize the denials and notes, such as "would deny learned programs". */
   readonly remarks: readonly string[];

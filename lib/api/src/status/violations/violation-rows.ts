@@ -9,9 +9,9 @@ export interface PolicyViolation {
   readonly record: ViolationRecord;
 }
 
-/** When several policies record the same exec, the times of their records differ by at most this much. */
+/** The records of two policies are taken for the same exec only if their latest times differ by at most this much. */
 const TOLERANCE_MS = 2_000;
-/** How far the status of one policy may lag behind that of another, because statuses are written one at a time. */
+/** How far the status of one policy may lag behind that of another, because each status is written separately. */
 export const STATUS_LAG_MS = 120_000;
 
 /**
