@@ -1,7 +1,7 @@
 // Parses the AdmissionReview that the API server sends to a webhook, and builds the answer.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
-import { isJsonObject, isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { isJsonObject, isKubeObject, type KubeObject, stringsOf } from '@runtime-enforcer/kube/kube-object';
 
 const REVIEW_VERSION = 'admission.k8s.io/v1';
 /**
@@ -177,15 +177,11 @@ export function userOf(json: unknown): RequestUser {
   return {
     username: textOf(username),
     uid: textOf(uid),
-    groups: textsOf(groups),
+    groups: stringsOf(groups),
     extra: Object.fromEntries(
-      Object.entries(isJsonObject(extra) ? extra : {}).map(([name, values]) => [name, textsOf(values)]),
+      Object.entries(isJsonObject(extra) ? extra : {}).map(([name, values]) => [name, stringsOf(values)]),
     ),
   };
-}
-
-function textsOf(json: unknown): string[] {
-  return Array.isArray(json) ? json.filter((each) => typeof each === 'string') : [];
 }
 
 function textOf(json: unknown): string {

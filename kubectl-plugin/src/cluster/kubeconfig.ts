@@ -6,6 +6,7 @@ import { type Cluster, type Context, KubeConfig, type User } from '@kubernetes/c
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { decodeText } from '@runtime-enforcer/api/schema/text-file';
+import { stringsOf } from '@runtime-enforcer/kube/kube-object';
 import { createTokenFileUser } from '@runtime-enforcer/kube/token-file';
 import { loadAll } from 'js-yaml';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -173,14 +174,10 @@ function impersonationOf(entry: Unchecked<UserEntry>): Impersonation | undefined
   if (user === '') return undefined;
   return {
     user,
-    groups: texts(entry['as-groups']),
-    extra: new Map(Object.entries(recordOf(extra)).map(([key, values]) => [key, texts(values)])),
+    groups: stringsOf(entry['as-groups']),
+    extra: new Map(Object.entries(recordOf(extra)).map(([key, values]) => [key, stringsOf(values)])),
     uid: uid === '' ? undefined : uid,
   };
-}
-
-function texts(values: unknown): string[] {
-  return Array.isArray(values) ? values.filter((value) => typeof value === 'string') : [];
 }
 
 function merge(first: Kubeconfig, second: Kubeconfig): Kubeconfig {

@@ -94,7 +94,7 @@ export function typeName({ singular, group }: NamedResource): string {
   return group === '' ? singular : `${singular}.${group}`;
 }
 
-export interface NamespacedName {
+export interface ObjectRef {
   readonly namespace: string;
   readonly name: string;
 }
@@ -161,7 +161,7 @@ export type Change = (current: KubeObject) => KubeObject | undefined;
  * A handle to read and write one Kubernetes object, which need not exist. `get` and `update` throw a PluginError if the
  * object does not exist.
  */
-export interface ObjectHandle<T extends KubeObject = Stored> extends NamespacedName {
+export interface ObjectHandle<T extends KubeObject = Stored> extends ObjectRef {
   readonly client: ApiClient;
   /** The object's kind, name and namespace, as they are written in messages. */
   readonly title: string;

@@ -1,7 +1,7 @@
 // Reports the programs that an agent found running although protect mode denies them. An agent looks for such programs when
 // it binds a running container, and when a policy gets stricter.
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { ViolationItem } from '@runtime-enforcer/api/status/violations/violation-rows';
 import { modeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { hasEscapedProtection } from '@runtime-enforcer/api/status/violations/violation-rank';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -11,17 +11,12 @@ import { counted, shortList } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { createdMsOf } from '../base/kube-types.ts';
 
-interface RunningProgram {
-  readonly namespace: string;
-  readonly record: ViolationRecord;
-}
-
 /**
  * Reports programs that are still running although a policy in protect mode would now deny their start. In each
  * namespace, the programs that are not files of the image share one warning. The other programs share one note.
  */
 export function checkRunningPrograms(facts: ClusterFacts): readonly Finding[] {
-  const isSuspicious = ({ record }: RunningProgram): boolean =>
+  const isSuspicious = ({ record }: ViolationItem): boolean =>
     hasEscapedProtection({ record, mode: 'protect' });
   const groups = groupsOf(listRunningPrograms(facts), (each) => `${each.namespace} ${isSuspicious(each)}`);
   return groups.map((group): Finding => {
@@ -54,9 +49,9 @@ export function checkRunningPrograms(facts: ClusterFacts): readonly Finding[] {
  * Lists the programs that an agent found already running although a policy in protect mode does not allow them. They
  * are read from the policies' unacknowledged violations. Programs of pods that have ended are left out.
  */
-function listRunningPrograms({ policies, boundPods }: ClusterFacts): RunningProgram[] {
+function listRunningPrograms({ policies, boundPods }: ClusterFacts): ViolationItem[] {
   const pods = new Map(itemsOf(boundPods).map((pod) => [objectKey(pod), pod]));
-  function mayStillRun({ namespace, record }: RunningProgram): boolean {
+  function mayStillRun({ namespace, record }: ViolationItem): boolean {
     if (!boundPods.ok) return true;
     const pod = pods.get(`${namespace}/${record.podName}`);
     if (pod === undefined) return false;
@@ -64,7 +59,7 @@ function listRunningPrograms({ policies, boundPods }: ClusterFacts): RunningProg
     return createdMsOf(pod) <= Date.parse(record.lastObservedTimestamp);
   }
 
-  const programs: RunningProgram[] = [];
+  const programs: ViolationItem[] = [];
   for (const policy of itemsOf(policies)) {
     const rules = { spec: policy.spec, isTrial: isTrial(policy) };
     for (const record of policy.status?.violations ?? []) {

@@ -32,6 +32,11 @@ export function isJsonObject(json: unknown): json is Record<string, unknown> {
   return typeof json === 'object' && json !== null && !Array.isArray(json);
 }
 
+/** Returns the strings in a JSON array, or an empty list if the value is not an array. */
+export function stringsOf(json: unknown): string[] {
+  return Array.isArray(json) ? json.filter((each) => typeof each === 'string') : [];
+}
+
 /** Removes `metadata.managedFields`, which is often more than half of an object. */
 export function withoutManagedFields(object: KubeObject): KubeObject {
   if (object.metadata['managedFields'] === undefined) return object;

@@ -13,7 +13,7 @@ import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { type NamespacedName, policyOf, withSpec } from '../../cluster/objects.ts';
+import { type ObjectRef, policyOf, withSpec } from '../../cluster/objects.ts';
 import { editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
 import { isWithin, kernelPaths, volumeMounts } from '../../views/pods/pod-volumes.ts';
 import type { NamespaceWorkloads } from '../../views/workloads/workload-pods.ts';
@@ -108,7 +108,7 @@ export function createImagePolicy(namespace: string, settings: Settings): KubeOb
 }
 
 function createPolicy(
-  { name, namespace }: NamespacedName,
+  { name, namespace }: ObjectRef,
   binding: WorkloadPolicySpec['binding'],
   settings: Partial<ContainerRules['executables']>,
 ): KubeObject {

@@ -6,7 +6,7 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
-import { getObject, type NamespacedName, objectAt, POLICIES, policyStatusOf } from '../../cluster/objects.ts';
+import { getObject, type ObjectRef, objectAt, POLICIES, policyStatusOf } from '../../cluster/objects.ts';
 import { describePolicy } from '../../cluster/policy-lookup.ts';
 import { describeAcknowledgementEffect } from '../../views/violations/acknowledgement-effect.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -16,7 +16,7 @@ import { createControllerTimeout } from '../waits.ts';
 /** The violations of one policy that are to be acknowledged. */
 export interface Acknowledgement {
   readonly policy: KubeObject;
-  readonly place: NamespacedName;
+  readonly place: ObjectRef;
   readonly records: readonly ViolationRecord[];
 }
 

@@ -5,6 +5,7 @@ import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluste
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { ViolationItem } from '@runtime-enforcer/api/status/violations/violation-rows';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { causeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { isAllowedNow } from '@runtime-enforcer/api/status/violations/violation-status';
@@ -13,16 +14,11 @@ import type { Note } from '../../base/terminal.ts';
 import { counted } from '../../output/named.ts';
 import { formatArguments } from '../../output/shell-word.ts';
 
-export interface LostViolation {
-  readonly namespace: string;
-  readonly record: ViolationRecord;
-}
-
 /**
  * Returns the violations of a policy that a change will delete.
  * @param next the policy's spec after the change, or undefined if the policy itself is deleted
  */
-export function findLost(policy: WorkloadPolicy, next: WorkloadPolicySpec | undefined): LostViolation[] {
+export function findLost(policy: WorkloadPolicy, next: WorkloadPolicySpec | undefined): ViolationItem[] {
   const { metadata, status } = policy;
   const isAllowed = (record: ViolationRecord) => next && isAllowedNow(record, next, clusterNowMs());
   const records = next === undefined ? recordsOf(policy) : (status?.violations.filter(isAllowed) ?? []);
@@ -37,7 +33,7 @@ export function findLostCopies(
   policies: readonly WorkloadPolicy[],
   name: string,
   next: (namespace: string) => ClusterWorkloadPolicy | undefined,
-): LostViolation[] {
+): ViolationItem[] {
   return policies
     .filter((policy) => managerOf(policy) === name)
     .flatMap((policy) => {
@@ -52,8 +48,8 @@ export function findLostCopies(
  * Returns those of the violations about to be deleted (`lost`) that may be evidence of an attack. If the new spec
  * `next` allows a shell only because it lists that shell's recorded command, the violation is not returned.
  */
-export function findEvidence(lost: readonly LostViolation[], next: WorkloadPolicySpec): LostViolation[] {
-  const isListedText = ({ record: { arguments: text, ...withoutText } }: LostViolation) =>
+export function findEvidence(lost: readonly ViolationItem[], next: WorkloadPolicySpec): ViolationItem[] {
+  const isListedText = ({ record: { arguments: text, ...withoutText } }: ViolationItem) =>
     text !== undefined && !isAllowedNow(withoutText, next, clusterNowMs());
   return lost.filter((each) => isSuspect(each) && !isListedText(each));
 }
@@ -61,13 +57,13 @@ export function findEvidence(lost: readonly LostViolation[], next: WorkloadPolic
 /**
  * Returns whether the violation is about a program that the container wrote, or a shell that the application started.
  */
-function isSuspect({ record }: LostViolation): boolean {
+function isSuspect({ record }: ViolationItem): boolean {
   const cause = causeOf(record);
   return cause === 'droppedProgram' || cause === 'applicationShell';
 }
 
 /** Returns a warning that lists the violations to be deleted, if there are any. Possible attacks are listed first. */
-export function describeLost(lost: readonly LostViolation[]): Note[] {
+export function describeLost(lost: readonly ViolationItem[]): Note[] {
   if (lost.length === 0) return [];
   const suspects = lost.filter(isSuspect);
   const sorted = [...suspects, ...lost.filter((each) => !isSuspect(each))];
@@ -80,7 +76,7 @@ export function describeLost(lost: readonly LostViolation[]): Note[] {
   ];
 }
 
-function describeViolation({ namespace, record }: LostViolation): string {
+function describeViolation({ namespace, record }: ViolationItem): string {
   const { executablePath, podName, occurrences, lastObservedTimestamp } = record;
   const words = record.arguments === undefined ? '' : ` (${formatArguments(record)})`;
   const times = `${counted(occurrences, 'time')} until ${lastObservedTimestamp}`;

@@ -5,6 +5,7 @@ import { allRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { ViolationItem } from '@runtime-enforcer/api/status/violations/violation-rows';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type Stored, uncheckedPolicy } from '../../base/kube-types.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -20,7 +21,7 @@ import {
 } from '../../cluster/objects.ts';
 import { shortList } from '../../output/named.ts';
 import { listPolicies } from '../../views/pods/protection-facts.ts';
-import { describeLost, findLost, type LostViolation } from '../rules/lost-violations.ts';
+import { describeLost, findLost } from '../rules/lost-violations.ts';
 import { clusterScope, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { CONTINUE, type Plan, reporting, saying, type PlanStep } from '../plan.ts';
@@ -61,7 +62,7 @@ export async function planNamespaceRelease(
 ): Promise<Plan> {
   const steps: PlanStep[] = [];
   const notes: string[] = [];
-  const lost: LostViolation[] = [];
+  const lost: ViolationItem[] = [];
   for (const namespace of namespaces) {
     const policies = await listObjects(connection.client, POLICIES, namespace);
     const ending = policies.filter((each) => bindingOf(each)[binding] === true && !storedManagerOf(each));

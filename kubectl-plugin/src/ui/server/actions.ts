@@ -20,6 +20,7 @@ import {
 } from '@runtime-enforcer/api/schema/validators';
 import { UsageError } from '../../base/plugin-error.ts';
 import { recordOf } from '../../base/kube-types.ts';
+import type { ObjectRef } from '../../cluster/objects.ts';
 
 /**
  * The most policies that one `allow` action may change. The pods of one workload can be bound to different policies.
@@ -97,11 +98,6 @@ export function parseAction(json: unknown): Action {
   const parsed = parseWith(check, fields);
   if (parsed.ok) return { kind, ...parsed.value } as Action;
   throw new UsageError(parsed.errors.map(formatFieldError).join('; '));
-}
-
-export interface ObjectRef {
-  readonly namespace: string;
-  readonly name: string;
 }
 
 export interface WorkloadRef extends ObjectRef {

@@ -24,12 +24,11 @@ import { listExceptions, type ListedException } from '@runtime-enforcer/api/poli
 import { TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
 import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { formatRelative } from '../../base/duration.ts';
-import { statusErrorOf } from '../../cluster/objects.ts';
+import { type ObjectRef, statusErrorOf } from '../../cluster/objects.ts';
 import { containerNames } from '../../cluster/workloads.ts';
 import { counted } from '../../output/named.ts';
 import { isWholeScopeMonitor, type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
-import type { ObjectRef } from './actions.ts';
 import { type ExceptionHolder, findCovered } from '../../views/exceptions/exception-coverage.ts';
 import type { Route } from './route.ts';
 import { describeEffects, describeSwitches } from './rule-effects.ts';

@@ -24,7 +24,7 @@ import { describeCoverage } from '../../views/proposals/proposal-findings.ts';
 import type { NamespaceModel } from './namespace-model.ts';
 import { workloadKeyOf } from '../../views/workloads/workload-rows.ts';
 import { summarizeProposal } from '../../views/proposals/proposal-summary.ts';
-import type { ObjectRef } from './actions.ts';
+import type { ObjectRef } from '../../cluster/objects.ts';
 import { matching, toPaged } from './paging.ts';
 import type { Route } from './route.ts';
 import { memoize } from '../../base/memoize.ts';

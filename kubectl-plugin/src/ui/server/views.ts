@@ -23,7 +23,7 @@ import { findNextProposal, toProposalsView, toProposalView } from './proposal-vi
 import type { Route } from './route.ts';
 import { selectWorst } from './violation-groups.ts';
 import { countViolations, reportingOf, toViolationPage, toViolationsView } from './violation-view.ts';
-import type { ObjectRef } from './actions.ts';
+import type { ObjectRef } from '../../cluster/objects.ts';
 import { groupByWorkload } from '../../views/workloads/workload-pods.ts';
 import { judgeInNamespace } from '../../views/workloads/workload-rows.ts';
 import { formatCsv } from '../../output/csv.ts';

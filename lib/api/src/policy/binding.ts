@@ -51,7 +51,7 @@ export function isCanary(labels: ReadonlyMap<string, string>): boolean {
   return labels.get(MODE_LABEL) === 'monitor';
 }
 
-type RuleSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>;
+export type RuleSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>;
 type WindowSpec = Partial<Pick<WorkloadPolicySpec, 'allowPodMonitorUntil' | 'binding'>>;
 
 /**

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useId } from 'preact/hooks';
 import { formatAge } from '../../../base/duration.ts';
-import type { ObjectRef } from '../../server/actions.ts';
+import type { ObjectRef } from '../../../cluster/objects.ts';
 import { toHref } from '../routing.ts';
 import { clusterNowMs } from '../../../base/cluster-clock.ts';
 

@@ -1,6 +1,7 @@
 import type { ProgramNode } from '@runtime-enforcer/api/learning/program-tree';
 import { counted } from '../../../output/named.ts';
-import type { Action, ObjectRef } from '../../server/actions.ts';
+import type { ObjectRef } from '../../../cluster/objects.ts';
+import type { Action } from '../../server/actions.ts';
 import type { LearnedContainer, LearnedEntry, ProposalRow } from '../../server/proposal-view.ts';
 import { ActionButton } from '../components/action-button.tsx';
 import {

@@ -24,7 +24,7 @@ import {
   type AnyListName,
 } from '../../resources/rule-settings.ts';
 import { compileShellCommands } from '../../shell/table-compiler.ts';
-import { mergedRules } from '../binding.ts';
+import { mergedRules, type RuleSpec } from '../binding.ts';
 import type { ExecutablePath } from '../../paths/executable-path.ts';
 import {
   MAX_COMMANDS_PER_CONTAINER,
@@ -32,13 +32,10 @@ import {
   MAX_PATHS_PER_CONTAINER,
 } from '../../resources/limits.ts';
 import { findExcessShape, type PathPattern } from '../../paths/path-pattern.ts';
-import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
 import type { Writable } from '../../base/writable.ts';
 
 /** The container name that stands for `defaultRules` wherever a command of the plugin takes or prints a name. */
 export const OTHER_CONTAINERS = '*';
-
-type RuleSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>;
 
 /** Returns the rules as they are written, by container name. `defaultRules` is under {@link OTHER_CONTAINERS}. */
 export function writtenRules({ rulesByContainer, defaultRules }: RuleSpec): RulesByContainer {

@@ -2,11 +2,15 @@ import { isDeepStrictEqual } from 'node:util';
 import { POLICY_COPY_NAME, TRIAL_POLICY_NAME } from '../../policy/cluster-policy.ts';
 import { isConditionReason, type ViolationRecord } from '../../resources/violation.ts';
 
-/** A violation in the status of one policy. */
-export interface PolicyViolation {
+/** A violation with its namespace, which the record in a status does not name. */
+export interface ViolationItem {
   readonly namespace: string;
-  readonly policy: string;
   readonly record: ViolationRecord;
+}
+
+/** A violation in the status of one policy. */
+export interface PolicyViolation extends ViolationItem {
+  readonly policy: string;
 }
 
 /** The records of two policies are taken for the same exec only if their latest times differ by at most this much. */
