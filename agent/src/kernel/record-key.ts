@@ -3,7 +3,14 @@
 import type { RecordKey } from './enforcer.ts';
 import { SEEN_KEY_LAYOUT } from './gen/abi.ts';
 
-/** Builds the string form of a key of the `seen` map. The violation log stores these strings on disk. */
+/**
+ * Builds the string form of a key of the BPF map `seen`, in which the kernel counts the repeats of each reported exec.
+ * The violation log stores these strings on disk, so the next agent must be able to read the same format.
+ * @param slot the container's index in the BPF map `containers`
+ * @param generation tells apart the containers that have used this slot one after another
+ * @param list the ID of the allow-list
+ * @param hash the kernel's hash that identifies the exec, which is based on the program's path
+ */
 export function recordKey(
   slot: number,
   generation: number,

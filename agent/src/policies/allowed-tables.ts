@@ -72,7 +72,11 @@ export interface AllowedTables {
   remove(list: ListEntries): Promise<void>;
   /** Writes the patterns of a loaded allow-list again. Rejects like `add`, but does not remove what was written. */
   restorePatterns(list: ListEntries): Promise<void>;
-  /** Returns how many entries an allow-list needs in each BPF map. The maps are identified by their key size. */
+  /**
+   * Returns how many entries an allow-list needs in each BPF map, so that the caller can check whether the list fits.
+   * Paths are spread over several maps by their length, and each map has another key size. The result therefore uses
+   * that size in bytes to identify a map, as `capacity` does.
+   */
   entriesOf(list: ListPaths): ReadonlyMap<number, number>;
   capacity(keyBytes: number): number;
   readonly pathBytesMax: number;

@@ -38,7 +38,10 @@ export type RuleScope =
 
 /**
  * What the kernel enforces, or should enforce, on a group of containers: an allow-list, a mode, and flags such as
- * `drift: Deny`. Each `RuleVersion` owns one reference to its allow-list.
+ * `drift: Deny`.
+ *
+ * Equal allow-lists are stored once, and are removed from the kernel when their reference count reaches zero. Each
+ * `RuleVersion` counts as one reference, so code that discards a version must call `AllowLists.release` for its `list`.
  */
 export interface RuleVersion {
   readonly list: AllowList;

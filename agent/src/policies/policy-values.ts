@@ -66,16 +66,18 @@ export interface PolicyValues {
   /** Returns the values that the previous agent left in the map, by policy ID, and marks those IDs as allocated. */
   adopt(): Promise<Map<number, PolicyValue>>;
   /**
-   * Rewrites the end times of temporary monitor mode, if the wall clock has been changed. Returns whether any such end
-   * time exists. Throws a NativeError.
+   * Rewrites the end times of temporary monitor mode if the wall clock has been changed. The kernel counts those times
+   * from its boot, so they would otherwise no longer match the times in the policies. Returns whether any policy has
+   * such an end time, in which case the caller checks the clock more often. Throws a NativeError.
    */
   followClock(): boolean;
   readonly capacity: number;
 }
 
 /**
- * Creates the writer of the `policies` map. For each value that it writes, it tells `fileChecks` whether the BPF
- * programs that check interpreters and libraries must be attached.
+ * Creates the writer of the BPF map `policies`, which holds the allow-list ID, mode and flags of each policy ID.
+ * @param fileChecks attaches the BPF programs that check interpreters and libraries. Those programs are attached only
+ *   while they are needed, so the writer passes on the flags of every value that it writes.
  */
 export function createPolicyValues(
   maps: Pick<KernelMaps, 'policies' | 'monitorWindows'>,

@@ -17,9 +17,11 @@ export interface ImplicitPolicies {
 }
 
 /**
- * Returns the names of the policies that apply to a container of the pod even though the pod's label does not name
- * them. An example is a policy with `binding.namespaceDefault`. A namespace can require that every pod has a policy.
- * Cluster policies do not satisfy that requirement, so they are left out.
+ * Returns the names of the namespace's own policies that apply to the pod without being named in its label, such as a
+ * policy with `binding.namespaceDefault`.
+ *
+ * The result decides whether a pod without a policy label may be created in a namespace with the label
+ * `require-policy`. A cluster policy does not meet that requirement, so cluster policies and their trials are left out.
  */
 export function findCoveringPolicies(
   { metadata, spec }: KubeObject,

@@ -35,8 +35,9 @@ export function preemptionOf(facts: PreemptionFacts): Preemption {
 }
 
 /**
- * Returns whether the kernel honours the `preempt=` boot option, which needs `PREEMPT_DYNAMIC`. That setting also
- * creates the debugfs file, and appears in `uname -v` since Linux 5.18.
+ * Returns whether the kernel honours the `preempt=` boot option, which only a kernel built with `PREEMPT_DYNAMIC` does.
+ * Any of three signs shows such a build: the file /sys/kernel/debug/sched/preempt exists (`schedPreempt`), `uname -v`
+ * names the setting (since Linux 5.18), or the kernel's configuration has it.
  */
 export function obeysBootOption({ version, schedPreempt, kernelConfig }: PreemptionFacts): boolean {
   return (

@@ -30,9 +30,10 @@ const OF_TEXTS = ['text', 'textBesideInjection', 'wideText'] as const;
 const EXPLAINED = ['record', ...OF_FILES, ...OF_TEXTS, 'unchecked', 'directory'] as const;
 
 /**
- * The reasons against a suggested change, whatever its kind.
- * - `intrusion`: it allows a shell command in a workload that shows signs of an attack.
- * - `denied`: it allows a shell command, or a file that the container wrote, that protect mode has denied.
+ * An objection to a policy change that the plugin could suggest for a violation. In {@link OUTLETS}, a command lists
+ * under `withholds` the objections that keep it from printing or applying such a change.
+ * - `intrusion`: the change allows a shell command in a workload that shows signs of an attack.
+ * - `denied`: the change allows a shell command, or a file that the container wrote, that protect mode has denied.
  * - `intendedDenial`: protect mode denied the program because it was changed, had the wrong caller, or is in `denied`.
  * - `suspectFile`: the file may be part of an attack, and is neither a library nor a plugin that learning saw.
  */

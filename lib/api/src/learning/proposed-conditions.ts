@@ -372,8 +372,8 @@ function toConditionRules(
   // then see and allow a shell command that learning missed.
   const hasTexts = observed.some(({ commands, textVaries }) => commands !== undefined || textVaries === true);
   if (hasTexts) result.violationArguments ??= 'Record';
-  // Without `drift: Deny`, a program could move its own file to a path in `allowedInScripts`. It could then start every
-  // program in that list.
+  // A program in `allowedInScripts` may start every other program in that list, including a shell. Without `drift:
+  // Deny`, an application could gain that right by moving its own file to one of the listed paths.
   result.drift = 'Deny';
   // `drift: Deny` also denies libraries that are not from the image, unless they are listed. Older agents do not learn
   // libraries, so none would be listed. In that case, allow all libraries to keep the workload running.

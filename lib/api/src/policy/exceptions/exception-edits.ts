@@ -147,14 +147,17 @@ export function setTemporaryMonitor(
   const others = exceptions.filter((each) => !isCurrent(each));
   if (opening.until === undefined) return others;
   const wanted: PolicyException = { ...opening, mode: 'monitor', temporary: true };
-  // If the same exception is already there, keep its position, so that repeating a command changes nothing.
+  // If an identical exception already exists, return the list as it is. `append` would move that exception to the end
+  // of the list, so repeating a command would change the policy for no reason.
   if (isDeepStrictEqual(exceptions.filter(isCurrent), [wanted])) return [...exceptions];
   return append(others, wanted, nowMs);
 }
 
 /**
- * Sets the permanent mode of the containers that `scope` selects. For `monitor`, it adds an exception with that mode.
- * For `protect`, it removes the mode from such exceptions, and keeps any rules that they add.
+ * Sets the permanent mode of the containers that `scope` selects. For `monitor`, it adds an exception that keeps those
+ * containers in monitor mode, with no end time. For `protect`, it removes the field `mode` from that exception, so that
+ * the containers follow the policy's mode again. The exception itself stays only if it also has rules, such as allowed
+ * paths.
  */
 export function setScopeMode(given: Exceptions, scope: ExceptionScope, mode: PolicyMode): PolicyException[] {
   // `protect --ready-after` may have added an exception that keeps the same containers in monitor mode. Remove it
