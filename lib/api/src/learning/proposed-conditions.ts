@@ -372,8 +372,8 @@ function toConditionRules(
   // then see and allow a shell command that learning missed.
   const hasTexts = observed.some(({ commands, textVaries }) => commands !== undefined || textVaries === true);
   if (hasTexts) result.violationArguments ??= 'Record';
-  // A program in `allowedInScripts` may start every other program in that list, including a shell. Without `drift:
-  // Deny`, an application could gain that right by moving its own file to one of the listed paths.
+  // A program in `allowedInScripts` may start every other program in that list, including a shell. Without
+  // `drift: Deny`, an application could gain that right by moving its own file to one of the listed paths.
   result.drift = 'Deny';
   // `drift: Deny` also denies libraries that are not from the image, unless they are listed. Older agents do not learn
   // libraries, so none would be listed. In that case, allow all libraries to keep the workload running.
