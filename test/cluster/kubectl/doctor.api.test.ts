@@ -16,7 +16,7 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, objectPath, PODS, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
-import { joinNode, type FakeKubelets, startFakeKubelets } from '../../harness/control-plane/fake-kubelets.ts';
+import { type FakeKubelets, startFakeKubelets } from '../../harness/control-plane/fake-kubelets.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { type DoctorRunner, createDoctorRunner, findingLine } from '../../harness/plugin/doctor-findings.ts';
@@ -186,7 +186,7 @@ describe('component pods', () => {
   });
 
   it('are reported as missing on a tainted node until they tolerate it', async () => {
-    await joinNode(plane.admin.client, 'node-2');
+    await kubelets.join('node-2');
     await doctor.green();
     const taint = 'kubectl taint node node-2 dedicated=other:NoExecute';
     const install = 'helm upgrade runtime-enforcer charts/runtime-enforcer -n runtime-enforcer';

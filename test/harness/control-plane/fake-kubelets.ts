@@ -16,12 +16,15 @@ export interface FakeKubelets {
   podAddress: string | undefined;
   /** Whether a pod stays pending, as if the agent refused its containers. */
   isRefused: (pod: KubeObject) => boolean;
+  /** Adds a node, and keeps it reachable. Without heartbeats, Kubernetes marks a node as unreachable after 50 s. */
+  join(name: string): Promise<void>;
   stop(): Promise<void>;
 }
 
 /** Reports node and pod statuses as kubelets would. No container runs. */
 export async function startFakeKubelets(client: ApiClient, nodes: readonly string[]): Promise<FakeKubelets> {
   for (const node of nodes) await joinNode(client, node);
+  const beating = new Set(nodes);
   const ended = new AbortController();
   const { signal } = ended;
   const changed = new Map<string, KubeObject>();
@@ -39,6 +42,10 @@ export async function startFakeKubelets(client: ApiClient, nodes: readonly strin
   const kubelets: FakeKubelets = {
     podAddress: undefined,
     isRefused: () => false,
+    async join(name) {
+      await joinNode(client, name);
+      beating.add(name);
+    },
     async stop() {
       ended.abort();
       await Promise.all([running, pods.stop()]);
@@ -52,7 +59,8 @@ export async function startFakeKubelets(client: ApiClient, nodes: readonly strin
     while (!signal.aborted) {
       if (performance.now() - beatAtMs > HEARTBEAT_MS) {
         beatAtMs = performance.now();
-        for (const node of nodes) await beat(client, node);
+        // A test may have deleted the node.
+        for (const node of beating) await beat(client, node).catch(ignoreOutdated);
       }
       const batch = [...changed.values()];
       changed.clear();
