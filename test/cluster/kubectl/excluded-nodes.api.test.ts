@@ -275,8 +275,8 @@ it('still reports a node that has lost its agent, whatever its pods declare', as
   await expect
     .poll(async () => statesIn((await shell.plugin('workloads -o json', { env: tenant })).stdout))
     .toMatchObject({
-      tools: expect.stringMatching(/^unknown: .*no agent runs/) as string,
-      pretender: expect.stringMatching(/^unknown: .*no agent runs/) as string,
+      tools: expect.stringMatching(/^unknown: .*but has no agent/) as string,
+      pretender: expect.stringMatching(/^unknown: .*but has no agent/) as string,
     });
   expect((await shell.plugin('doctor')).code).toBe(3);
   const scraped = await (await fetch(`http://127.0.0.1:${controller.metricsPort}/metrics`)).text();

@@ -130,7 +130,7 @@ describe('promote with a controller', () => {
     const otherwise = await shell.plugin('promote deploy-first --mode protect');
     expect(otherwise.stderr).toContain('is in "monitor" mode');
     expect(otherwise.code).toBe(1);
-    const [, remedy = 'false'] = otherwise.stderr.split('\n');
+    const [, remedy = 'false'] = /^to change the mode: (.*)$/m.exec(otherwise.stderr) ?? [];
     expect((await shell.command(remedy)).code).toBe(0);
     expect((await shell.plugin('promote deploy-first --mode protect')).code).toBe(0);
   });

@@ -146,7 +146,8 @@ describe('bind and unbind --wait', () => {
     expect(stdout).toContain('Bound Deployment "rolled"');
     expect(stderr).toMatch(/Waiting: \d of 3 pods are new\./);
     expect(stderr).toContain('timed out waiting for the rollout');
-    expect(stderr).toContain(`kubectl rollout status deployment/rolled -n ${NAMESPACE}`);
+    const [, pod = ''] = /because the pod (rolled-\S+) is not ready/.exec(stderr) ?? [];
+    expect(stderr).toContain(`kubectl describe pod ${pod} -n ${NAMESPACE}`);
     expect(code).toBe(1);
     expect(await isBound('rolled')).toBe(true);
   });
