@@ -307,7 +307,7 @@ function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: 
   const notes: string[] = [];
   if ([trial, ...(trial.exceptions ?? [])].some((each) => each.executables?.violationArguments === 'Record'))
     notes.push(
-      'If no pod of a workload has started since the trial began to record arguments, the shell commands that the workload runs only at start-up were not seen. To record those shell commands, restart the workload.',
+      'If no pod of a workload has started since the trial began to record arguments, the shell commands that the workload runs only at start-up were not seen. To see those shell commands too, restart the workload.',
     );
   if (exceptions.length > 0)
     notes.push('These exceptions of the trial become exceptions of the whole policy:', ...exceptions);
