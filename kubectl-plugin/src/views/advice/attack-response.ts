@@ -81,7 +81,7 @@ function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationReco
 
   // The debug container runs as the user in the pod's `securityContext`. If that user is not root, and the attacked
   // container runs as the same user, reading the file needs no capability. The profile `restricted` is then enough,
-  // which every level of Pod Security admits.
+  // which every level of Pod Security admits. The copy can still fail if the two containers have different group IDs.
   const ownUser = containers.find(({ name }) => name === containerName)?.securityContext?.runAsUser;
   const podUser = securityContext?.runAsUser;
   const profile = podUser && podUser === (ownUser ?? podUser) ? 'restricted' : 'general';
