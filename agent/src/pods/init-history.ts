@@ -12,7 +12,7 @@ import {
   findSpan,
   isRunOver,
   joinRuns,
-  listOpeningContainers,
+  listFirstContainers,
   spanOfRun,
   type ContainerStart,
   type InitLayout,
@@ -164,7 +164,7 @@ export class InitHistory {
       if (!isOfSandbox || untilMs < spanOfRun(known.starts).fromMs) return;
     }
     const exact = sandboxId === ENDED_SANDBOX ? [] : this.#startsBefore(untilMs);
-    const begin = listOpeningContainers(initLayout).map((container) => ({
+    const begin = listFirstContainers(initLayout).map((container) => ({
       container,
       atMs: initBeginMs ?? fromMs,
     }));
@@ -193,7 +193,7 @@ export class InitHistory {
     const starts = this.#currentRun();
     if (this.#isWatched || isRunOver(layout, starts)) return true;
     const reached = new Set(starts.map(({ container }) => container));
-    for (const name of listOpeningContainers(layout)) reached.add(name);
+    for (const name of listFirstContainers(layout)) reached.add(name);
     return this.#containers.keys().every((container) => reached.has(container));
   }
 

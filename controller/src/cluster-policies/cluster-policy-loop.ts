@@ -21,7 +21,7 @@ import {
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { parseWith, preserving } from '@runtime-enforcer/api/schema/validators';
 import {
-  type NamespaceVerdict,
+  type StateInNamespace,
   summarizeNamespaces,
 } from '@runtime-enforcer/api/status/workloads/namespace-summary';
 import {
@@ -268,7 +268,7 @@ export class ClusterPolicyLoop implements LeaderTask {
     { object, policy }: KnownClusterPolicy,
     namespace: KnownNamespace,
     valid: readonly ClusterWorkloadPolicy[],
-  ): NamespaceVerdict | undefined {
+  ): StateInNamespace | undefined {
     const selected = selectClusterPolicies(valid, namespace, this.#options.exemptNamespaces);
     const [copy] = this.#copiesIn(namespace.name);
     const own = copy?.clusterPolicy === object.metadata.name ? copy : undefined;

@@ -8,9 +8,9 @@ import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-obje
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Parsed } from '@runtime-enforcer/api/schema/field-error';
-import { judgeExec } from '@runtime-enforcer/api/status/workloads/exec-verdict';
+import { decideExec } from '@runtime-enforcer/api/status/workloads/exec-decision';
 import { isAllowedNow } from '@runtime-enforcer/api/status/violations/violation-status';
-import { judgePod } from '@runtime-enforcer/api/status/workloads/workload-state';
+import { stateOfPod } from '@runtime-enforcer/api/status/workloads/workload-state';
 import {
   DRAWN_CONTAINERS,
   DRAWN_IMAGES,
@@ -89,9 +89,9 @@ type Scene = ReturnType<typeof createScene>;
 function explain(
   { subject, policies }: Scene,
   file: File,
-  changes: Partial<Parameters<typeof judgeExec>[0]> = {},
+  changes: Partial<Parameters<typeof decideExec>[0]> = {},
 ) {
-  return judgeExec({ ...subject, ...file, podName: 'pod', node: NODE, policies, ...changes });
+  return decideExec({ ...subject, ...file, podName: 'pod', node: NODE, policies, ...changes });
 }
 
 function violates(scene: Scene, file: File, policy: WorkloadPolicy): boolean {
@@ -215,7 +215,7 @@ forAllScenes('a status keeps exactly the violations that explain finds', (scene)
 forAllScenes('a pod is protected exactly if explain denies a dropped program', (scene) => {
   const { container, image, ...pod } = scene.subject;
   const facts = { ...pod, containers: [container], images: [[container, image] as const], node: NODE };
-  const { state } = judgePod(
+  const { state } = stateOfPod(
     { ...facts, isProductPod: false, problem: undefined },
     scene.own,
     summarizePolicies(scene.policies),

@@ -14,17 +14,17 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { mayStandFor } from '@runtime-enforcer/api/shell/redaction-mark';
 import {
-  describeVerdict,
-  type ExecVerdict,
-  judgeExec,
-} from '@runtime-enforcer/api/status/workloads/exec-verdict';
+  describeAnswer,
+  type ExecDecision,
+  decideExec,
+} from '@runtime-enforcer/api/status/workloads/exec-decision';
 import {
   type ContainerEvent,
   imagesOf,
   otherImageName,
 } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { PodWorkload, WorkloadReference } from '@runtime-enforcer/api/resources/workload';
-import type { JudgedExec, PodVolume } from '@runtime-enforcer/api/status/workloads/known-file';
+import type { ExecQuery, PodVolume } from '@runtime-enforcer/api/status/workloads/known-file';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import {
@@ -103,8 +103,8 @@ interface Question extends ExplainedPod {
 }
 
 interface Explanation {
-  readonly exec: JudgedExec;
-  readonly verdict: ExecVerdict;
+  readonly exec: ExecQuery;
+  readonly verdict: ExecDecision;
   /**
    * Warnings that the program may have run whatever the policy says. Either an agent found the program already running
    * in the container, or the container's execs were not checked for a time.
@@ -154,7 +154,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   // because applications often unpack new libraries and rarely modify the libraries of the image.
   if (options.flag('changed')) exec.fileState = options.flag('library') ? 'Created' : 'Modified';
   if (options.flag('library')) exec.loadedAs = 'Library';
-  const verdict = judgeExec(exec);
+  const verdict = decideExec(exec);
   const isViolation = verdict.outcome === 'denied' || verdict.outcome === 'reported';
   const response = isViolation ? await findNextSteps(connection, exec, verdict) : NOTHING_TO_DO;
   const undenied = [
@@ -191,7 +191,7 @@ async function readExec(
   { terminal, now }: CommandContext,
   connection: Connection,
   { pod, podWorkload, workload, container, path, caller, command }: Question,
-): Promise<{ exec: Writable<JudgedExec>; events: readonly ContainerEvent[] | undefined }> {
+): Promise<{ exec: Writable<ExecQuery>; events: readonly ContainerEvent[] | undefined }> {
   const { client, namespace } = connection;
   const labels = labelsOf(pod);
   const nodeName = nodeOf(pod);
@@ -240,8 +240,8 @@ function volumeOf({ spec, status }: Pod, container: string, path: string): PodVo
 
 async function findNextSteps(
   { client, namespace }: Connection,
-  { podName, path, policies: neighbours }: JudgedExec,
-  { basis, resolvedPath }: ExecVerdict,
+  { podName, path, policies: neighbours }: ExecQuery,
+  { basis, resolvedPath }: ExecDecision,
 ): Promise<Omit<Explanation, 'exec' | 'verdict' | 'undenied'>> {
   const { file, objecting, subject, callRecord } = basis;
   const exec = {
@@ -302,8 +302,8 @@ function toData({ exec, verdict, undenied, allowCommands }: Explanation): Record
   };
 }
 
-function paintVerdict(verdict: ExecVerdict, { green, red, yellow }: Terminal['colors']): string {
-  const text = escapeUnprintable(describeVerdict(verdict));
+function paintVerdict(verdict: ExecDecision, { green, red, yellow }: Terminal['colors']): string {
+  const text = escapeUnprintable(describeAnswer(verdict));
   if (verdict.answer === 'denied') return red(text);
   const needsAttention =
     verdict.answer === 'notConfirmed' ||
@@ -313,7 +313,7 @@ function paintVerdict(verdict: ExecVerdict, { green, red, yellow }: Terminal['co
   return needsAttention ? yellow(text) : green(text);
 }
 
-function isNodeExcluded({ basis: { enforcementProblem } }: ExecVerdict): boolean {
+function isNodeExcluded({ basis: { enforcementProblem } }: ExecDecision): boolean {
   return enforcementProblem?.kind === 'unsupported' || enforcementProblem?.kind === 'deselected';
 }
 
@@ -342,14 +342,14 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   yield* formatParagraphs(suspicion === undefined ? need : [{ text: caution }, ...need]);
 }
 
-function* adviceOnProblem(verdict: ExecVerdict, nodeName: string): Generator<string> {
+function* adviceOnProblem(verdict: ExecDecision, nodeName: string): Generator<string> {
   if (verdict.basis.enforcementProblem?.kind.startsWith('override') === true)
     yield `An override on the node has replaced the mode of the policy. To end the override, run "agent override --mode clear" in the agent's pod on node ${nodeName}.`;
   if (verdict.answer === 'notConfirmed' && !isNodeExcluded(verdict))
     yield `To see why the node has not confirmed the rules: ${pluginPrefix()} doctor`;
 }
 
-function* remarksOn({ basis, sameName, resolvedPath }: ExecVerdict, path: string): Generator<string> {
+function* remarksOn({ basis, sameName, resolvedPath }: ExecDecision, path: string): Generator<string> {
   const { link, objecting, libraryRecord } = basis;
   const ofLink = describeLink(path, link);
   if (ofLink !== undefined && (objecting.length > 0 || resolvedPath !== path)) yield `note: ${ofLink}`;

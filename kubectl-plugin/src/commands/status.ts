@@ -18,7 +18,7 @@ import { counted, inNamespace, shortList } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
 import { STATE_NAMES } from '../output/workload-row.ts';
-import { type JudgedPod, judgePods, policyNamesOf } from '../views/pods/pod-protection.ts';
+import { type PodAndState, assessPods, policyNamesOf } from '../views/pods/pod-protection.ts';
 import { fetchProtectionFacts } from '../views/pods/protection-facts.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
@@ -40,7 +40,7 @@ export const status: RunCommand = async (context, _operands, options) => {
   const connection = await context.connect();
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
   const facts = await fetchProtectionFacts(connection, namespace, terminal.note);
-  const judged = judgePods(facts);
+  const judged = assessPods(facts);
   if (options.flag('pods')) {
     const bound = judged.filter(({ isBound }) => isBound);
     const pods = await markUncheckedContainers(connection.client, bound, facts.pods);
@@ -70,9 +70,9 @@ export const status: RunCommand = async (context, _operands, options) => {
  */
 async function markUncheckedContainers(
   client: ApiClient,
-  judged: readonly JudgedPod[],
+  judged: readonly PodAndState[],
   pods: readonly Pod[],
-): Promise<readonly JudgedPod[]> {
+): Promise<readonly PodAndState[]> {
   if (judged.every(({ state }) => state !== 'unknown')) return judged;
   const agents = (await findComponents(client).catch(ignoreForbidden))?.agent ?? [];
   const facts = { agents: { ok: true, value: agents }, boundPods: { ok: true, value: pods } } as const;
@@ -87,7 +87,7 @@ async function markUncheckedContainers(
     agents.filter((agent) => silent.has(nodeOf(agent))),
   );
   const suspects = Map.groupBy(findStartedWithoutAgent({ ...facts, agentMetrics }), ({ pod }) => pod);
-  return judged.map((pod): JudgedPod => {
+  return judged.map((pod): PodAndState => {
     const key = objectKey({ metadata: { namespace: pod.namespace, name: pod.podName } });
     const names = suspects.get(key)?.map(({ container }) => container);
     if (names === undefined || pod.state !== 'unknown') return pod;
@@ -103,7 +103,7 @@ async function summarize(
   client: ApiClient,
   namespace: string | undefined,
   { policies, unreadable, outage }: Awaited<ReturnType<typeof fetchProtectionFacts>>,
-  pods: readonly JudgedPod[],
+  pods: readonly PodAndState[],
 ) {
   const [version, proposals, components, nodes] = await Promise.all([
     fetchServerVersion(client),
@@ -186,7 +186,7 @@ function nextStep({ pods, policies, violations }: Summary, scope: string): strin
   return `To see the next step for each workload: ${pluginPrefix()} workloads ${scope}`;
 }
 
-function podColumns({ terminal }: CommandContext): readonly Column<JudgedPod>[] {
+function podColumns({ terminal }: CommandContext): readonly Column<PodAndState>[] {
   const { red, green } = terminal.colors;
   return [
     { title: 'NAMESPACE', cell: ({ namespace }) => namespace },
@@ -218,7 +218,7 @@ function plainPod({
   mode,
   policies,
   ...pod
-}: JudgedPod) {
+}: PodAndState) {
   const applied = policies.map((each) => ({
     name: each.policy.metadata.name,
     role: each.role,

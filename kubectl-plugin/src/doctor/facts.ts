@@ -10,7 +10,7 @@ import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
 import type { LeftoverExceptions } from '../views/exceptions/deleted-namespaces.ts';
 import type { NamedReadiness } from '../views/workloads/listed-readiness.ts';
-import type { JudgedPod } from '../views/pods/pod-protection.ts';
+import type { PodAndState } from '../views/pods/pod-protection.ts';
 import type { PodOwners } from '../cluster/pod-owners.ts';
 
 export type CustomResource = Stored<Partial<V1CustomResourceDefinition>>;
@@ -53,7 +53,7 @@ export interface ClusterFacts {
   readonly unreadablePolicies: ReadonlyMap<string, string>;
   readonly clusterPolicies: Known<readonly KubeObject[]>;
   readonly proposals: Known<readonly KubeObject[]>;
-  readonly pods: Known<readonly JudgedPod[]>;
+  readonly pods: Known<readonly PodAndState[]>;
   /** The pods with a policy label. */
   readonly podObjects: Known<readonly Pod[]>;
   readonly owners?: PodOwners | undefined;

@@ -9,7 +9,7 @@ import { findTool } from '../cluster/git-managers.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
 import { toExportCommand } from '../views/workloads/binding-step.ts';
-import type { JudgedPod } from '../views/pods/pod-protection.ts';
+import type { PodAndState } from '../views/pods/pod-protection.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
@@ -25,7 +25,7 @@ const MAX_LISTED_WORKLOADS = 5;
  */
 export function checkPods(facts: ClusterFacts): readonly Finding[] {
   const { pods, unreadablePolicies } = facts;
-  const unenforced: (JudgedPod & { readonly why: string })[] = [];
+  const unenforced: (PodAndState & { readonly why: string })[] = [];
   for (const pod of itemsOf(pods)) {
     if (pod.enforcement.state !== 'notEnforced' || pod.enforcementProblem !== undefined) continue;
     // Pods whose policy cannot be parsed are skipped, because `checkReadable` reports that policy.
@@ -53,7 +53,7 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
   });
 }
 
-type PodName = Pick<JudgedPod, 'namespace' | 'podName' | 'workloadKind' | 'workloadName'>;
+type PodName = Pick<PodAndState, 'namespace' | 'podName' | 'workloadKind' | 'workloadName'>;
 
 /** Names the pods that a problem concerns, as in `Pod shop/web-1` or `3 pods of Deployment shop/web`. */
 function podsSubject(pod: PodName, count: number): string {
@@ -68,7 +68,7 @@ function podsSubject(pod: PodName, count: number): string {
  * of that policy, the command turns the proposal into the policy. Otherwise the command removes the label from the
  * workload, or deletes the pod or its Job.
  */
-function repairWithoutPolicy(pod: JudgedPod, { proposals, workloads }: ClusterFacts): string {
+function repairWithoutPolicy(pod: PodAndState, { proposals, workloads }: ClusterFacts): string {
   const { namespace, podName, policyName, workloadKind, workloadName } = pod;
   const isProposed = itemsOf(proposals).some(
     ({ metadata }) => metadata.namespace === namespace && metadata.name === policyName,

@@ -24,7 +24,7 @@ import {
   toSentence,
 } from './facts.ts';
 import { findLostProtection } from './lost-protection.ts';
-import type { JudgedPod } from '../views/pods/pod-protection.ts';
+import type { PodAndState } from '../views/pods/pod-protection.ts';
 import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
 import { checkPods, checkRequiredPlugins } from './pod-checks.ts';
 import { checkAutoBinding, checkTemplatePolicies, isActiveAndUnowned } from './template-checks.ts';
@@ -181,7 +181,10 @@ function adviseOnBinding(problem: string, { resource, object }: KnownWorkload, p
  * Returns `namespace/name` of each policy that a pod or a pod template names. Templates count, because a CronJob or a
  * workload that is scaled to zero may have no pods.
  */
-function namedPolicies(pods: readonly JudgedPod[], workloads: readonly KnownWorkload[]): ReadonlySet<string> {
+function namedPolicies(
+  pods: readonly PodAndState[],
+  workloads: readonly KnownWorkload[],
+): ReadonlySet<string> {
   return new Set([
     ...pods.map(({ namespace, policyName }) => `${namespace}/${policyName}`),
     ...workloads.map(

@@ -6,7 +6,7 @@ import { CRON_JOBS } from '../cluster/workloads.ts';
 import { inNamespace } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { type JudgedPod, podProtections, policyNamesOf } from '../views/pods/pod-protection.ts';
+import { type PodAndState, podProtections, policyNamesOf } from '../views/pods/pod-protection.ts';
 import { fetchProtectionFacts } from '../views/pods/protection-facts.ts';
 import { toWorkloadObject } from '../views/workloads/workload-pods.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
@@ -61,7 +61,7 @@ export const showProtection: RunCommand = async ({ terminal, connect }, _operand
   });
 };
 
-function rowsOf(pod: JudgedPod): readonly WorkloadRow[] {
+function rowsOf(pod: PodAndState): readonly WorkloadRow[] {
   const names = policyNamesOf(pod);
   return (names.length > 0 ? names : ['']).map((name) => {
     const applied = pod.policies.find(({ policy }) => policy.metadata.name === name);

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { ExecVerdict } from '@runtime-enforcer/api/status/workloads/exec-verdict';
+import type { ExecDecision } from '@runtime-enforcer/api/status/workloads/exec-decision';
 import { SHELL } from './node-protocol.ts';
 import { type PolicyRecord, recordKey, type Result, resultKey } from './record-ledger.ts';
 import { type Finding, listPolicies, type PolicyObject, type Scene } from './scene.ts';
@@ -85,7 +85,7 @@ export function explainLine({ namespace }: Scene, { pod, attempt }: Result): str
 export async function checkExplain(scene: Scene, result: Result): Promise<readonly Finding[]> {
   const { attempt, outcome } = result;
   const line = `${explainLine(scene, result)}${attempt.use === 'Program' ? ` --caller ${SHELL}` : ''}`;
-  const explained = await scene.cluster.plugin.json<ExecVerdict>(line);
+  const explained = await scene.cluster.plugin.json<ExecDecision>(line);
   const { answer } = explained;
   const hasAssumption = explained.assumptions.length > 0;
   const example = `${line}: ${explained.outcome} ${explained.note}`;

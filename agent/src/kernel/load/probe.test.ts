@@ -2,16 +2,16 @@ import { describe, expect, test } from 'vitest';
 
 import { EXAMPLE_FACTS, refused } from '../../testing/node-facts-example.ts';
 import type { NodeFacts } from './node-facts.ts';
-import { cgroupLayoutOf, judgeNode, type Finding } from './probe.ts';
+import { cgroupLayoutOf, assessNode, type Finding } from './probe.ts';
 
 function finding(name: Finding['name'], change: Partial<NodeFacts>): Finding {
-  const found = judgeNode({ ...EXAMPLE_FACTS, ...change }).findings.find((each) => each.name === name);
+  const found = assessNode({ ...EXAMPLE_FACTS, ...change }).findings.find((each) => each.name === name);
   if (found === undefined) throw new Error(`no finding '${name}'`);
   return found;
 }
 
 test('a supported node passes every check', () => {
-  const report = judgeNode(EXAMPLE_FACTS);
+  const report = assessNode(EXAMPLE_FACTS);
   expect(report.findings.map(({ state }) => state)).toEqual(Array(9).fill('ok'));
   expect(report).toMatchObject({ usable: true, preemption: 'voluntary', cgroups: 'v2', largeKeys: true });
 });
@@ -48,7 +48,7 @@ describe('each missing requirement makes the node unusable and has a remedy', ()
   ])('%s', (name, change, words) => {
     expect(finding(name, change)).toMatchObject({ state: 'missing' });
     expect(finding(name, change).sentence).toContain(words);
-    expect(judgeNode({ ...EXAMPLE_FACTS, ...change }).usable).toBe(false);
+    expect(assessNode({ ...EXAMPLE_FACTS, ...change }).usable).toBe(false);
   });
 });
 
@@ -65,7 +65,7 @@ describe('limits leave the node usable', () => {
   ])('%s', (name, change, words) => {
     expect(finding(name, change)).toMatchObject({ state: 'limited' });
     expect(finding(name, change).sentence).toContain(words);
-    expect(judgeNode({ ...EXAMPLE_FACTS, ...change }).usable).toBe(true);
+    expect(assessNode({ ...EXAMPLE_FACTS, ...change }).usable).toBe(true);
   });
 });
 
@@ -84,7 +84,7 @@ test('lockdown=confidentiality is named as what it is, whatever errors come of i
     "Kernel lockdown is at 'confidentiality', which forbids BPF programs to read kernel memory. Boot with " +
       'lockdown=integrity or without lockdown.',
   );
-  expect(judgeNode({ ...EXAMPLE_FACTS, ...locked }).usable).toBe(false);
+  expect(assessNode({ ...EXAMPLE_FACTS, ...locked }).usable).toBe(false);
 });
 
 test('lockdown integrity, and a kernel without lockdown, are fine', () => {

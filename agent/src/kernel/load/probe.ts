@@ -55,10 +55,10 @@ export interface NodeReport {
 
 /** Checks whether this node meets the agent's requirements. It loads test programs into the kernel for a moment. */
 export function probeNode(native: Native, sources: FactSources, forced?: AttachmentKind): NodeReport {
-  return judgeNode(gatherNodeFacts(native, sources), forced);
+  return assessNode(gatherNodeFacts(native, sources), forced);
 }
 
-export function judgeNode(facts: NodeFacts, forced?: AttachmentKind): NodeReport {
+export function assessNode(facts: NodeFacts, forced?: AttachmentKind): NodeReport {
   const attachment = chooseAttachment(facts, forced);
   const findings = [
     judgeKernel(facts),

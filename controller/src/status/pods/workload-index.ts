@@ -20,12 +20,12 @@ import {
   addPodProtection,
   type Protection,
 } from '@runtime-enforcer/api/status/workloads/workload-protection';
-import type { JudgedWorkload } from '@runtime-enforcer/api/status/workloads/workload-reports';
+import type { RunningWorkload } from '@runtime-enforcer/api/status/workloads/workload-reports';
 import {
-  judgePod,
+  stateOfPod,
   leastClosed,
   leastProtected,
-  type PodVerdict,
+  type StateOfPod,
 } from '@runtime-enforcer/api/status/workloads/workload-state';
 import { isGone } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -44,7 +44,7 @@ import type { StateCounts } from '../metrics/status-metrics.ts';
 const PODS_PER_TURN = 200;
 const EVENT_WATCH_SECONDS = 60;
 
-interface CountedWorkload extends JudgedWorkload, Pick<PodVerdict, 'shell'> {
+interface CountedWorkload extends RunningWorkload, Pick<StateOfPod, 'shell'> {
   /**
    * One item for each pod that should be in protect mode, but runs on a node that cannot have an agent. The item says
    * why the node cannot have one, for example because it runs Windows.
@@ -60,7 +60,7 @@ export interface WorkloadIndex {
   /** Drops the cached counts of a namespace. Call it when one of its pods or policies, or their state, has changed. */
   invalidate(namespace: string): void;
   /** Works out the current state of each workload in a namespace, without using the cached counts. */
-  readonly workloadsIn: (namespace: string) => Promise<JudgedWorkload[]>;
+  readonly workloadsIn: (namespace: string) => Promise<RunningWorkload[]>;
   /** Returns the numbers of workloads in each state, by namespace. The result is empty before `start`. */
   readonly counts: () => Promise<ReadonlyMap<string, StateCounts>>;
 }
@@ -100,7 +100,7 @@ export function createWorkloadIndex(
       ),
   });
 
-  function createJudge(namespace: string): (pod: IndexedPod) => PodVerdict {
+  function createJudge(namespace: string): (pod: IndexedPod) => StateOfPod {
     const policies = reconciler.cache.policiesIn(namespace);
     const byKey = new Map<string, WorkloadPolicy>(policies.map((each) => [toPolicyKey(each.metadata), each]));
     const implicit = summarizePolicies(policies);
@@ -124,7 +124,7 @@ export function createWorkloadIndex(
       const workload = pods.workloadOf(pod);
       const problem = findPodProblem(containers, hasEvents ? ownEvents : undefined);
       const facts = { labels, isProductPod, containers: containers.active, node, former, problem, nowMs };
-      return judgePod({ ...facts, workload, images: pod.images }, byKey.get(pod.policy), implicit);
+      return stateOfPod({ ...facts, workload, images: pod.images }, byKey.get(pod.policy), implicit);
     };
   }
 

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { listedExclusion, omitsExcludedNodes } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
 import { digestWithRoles, toRevision } from '@runtime-enforcer/api/policy/policy-digest';
 import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import type { NodeVerdict } from '@runtime-enforcer/api/status/nodes/node-status';
+import type { StateOnNode } from '@runtime-enforcer/api/status/nodes/node-status';
 import { authorAnnotation } from '@runtime-enforcer/api/status/violations/acknowledgement';
 import { matchUsers } from '@runtime-enforcer/api/status/violations/exec-sessions';
 import { addLosses, toLoss } from '@runtime-enforcer/api/status/violations/lost-evidence';
@@ -40,7 +40,7 @@ import {
   storedPods,
   asksToBeImplicit,
 } from '../known-policy.ts';
-import { isBeingLoaded, type JudgedPolicy, judgeNode, judgeNodes } from '../agents/node-verdicts.ts';
+import { isBeingLoaded, type PolicyToCheck, stateOnNode, stateOnNodes } from '../agents/policy-states.ts';
 import type { PendingEntry, ValidatedBatch } from '../agents/pending-entries.ts';
 import { createPodCountQueue, type PodCountQueue } from '../pods/pod-count-queue.ts';
 import type { IndexedPod, PodIndex } from '../pods/pod-index.ts';
@@ -168,10 +168,14 @@ export class PolicyReconciler {
     this.earlyWrites.nodesChanged(key);
   }
 
-  verdictOn(key: string, nodeName: string): NodeVerdict {
+  verdictOn(key: string, nodeName: string): StateOnNode {
     const known = this.cache.store.get(key);
     if (known === undefined) return { code: 'Missing', message: 'the policy is deleted' };
-    return judgeNode(this.#context, { key, known, roles: this.cache.rolesOf(known), isNew: false }, nodeName);
+    return stateOnNode(
+      this.#context,
+      { key, known, roles: this.cache.rolesOf(known), isNew: false },
+      nodeName,
+    );
   }
 
   #rememberRejected(key: string, violations: readonly ReportedViolation[]): void {
@@ -341,8 +345,8 @@ export class PolicyReconciler {
     const before = stored.status;
     const using = this.cache.podsUsing(pods, key, known);
     const podNodes = new Set(using.map(({ nodeName }) => nodeName));
-    const judged: JudgedPolicy = { key, known, roles: this.cache.rolesOf(known), isNew };
-    const nodes = judgeNodes(this.#context, judged, { pods: using, podNodes, before });
+    const judged: PolicyToCheck = { key, known, roles: this.cache.rolesOf(known), isNew };
+    const nodes = stateOnNodes(this.#context, judged, { pods: using, podNodes, before });
     // After a rollback, the controller of release 0.2.0 would discard a status with the field `podNodes`, which it does
     // not know. So the field is written only where it is needed: if some node cannot have an agent, or if the status
     // already has the field.

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import {
-  type JudgedWorkload,
+  type RunningWorkload,
   toWorkloadReports,
   type ViolatedPolicy,
 } from '@runtime-enforcer/api/status/workloads/workload-reports';
@@ -45,7 +45,7 @@ export function createReportWriter(
     readonly log: Logger;
     readonly intervalMs: number;
     readonly policiesIn: (namespace: string) => readonly ViolatedPolicy[];
-    readonly workloadsIn: (namespace: string) => Promise<readonly JudgedWorkload[]>;
+    readonly workloadsIn: (namespace: string) => Promise<readonly RunningWorkload[]>;
   },
 ): ReportWriter {
   const { client, log, intervalMs, managedBy, types, policiesIn, workloadsIn } = options;

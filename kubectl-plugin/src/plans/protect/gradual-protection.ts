@@ -15,7 +15,7 @@ import type { Note } from '../../base/terminal.ts';
 import { counted } from '../../output/named.ts';
 import { adviseOnRoom, type ExceptionEdit } from '../../rules/policy-exceptions.ts';
 import { exceptionsOf, listInjected } from '../../views/workloads/observed-workloads.ts';
-import type { JudgedWorkload } from '../../views/workloads/workload-readiness.ts';
+import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
 import type { Write } from '../plan.ts';
 
 /** The value of `--ready-after`. */
@@ -34,7 +34,7 @@ export interface GradualRun {
 }
 
 /** The workloads that stay in monitor mode after `protect --ready-after`, with the exceptions that keep them there. */
-export type StillMonitored = ReadonlyMap<JudgedWorkload, readonly PolicyException[]>;
+export type StillMonitored = ReadonlyMap<WorkloadCheck, readonly PolicyException[]>;
 
 /**
  * Decides which exceptions `protect --ready-after` adds and removes. These exceptions keep the workloads that are not
@@ -42,7 +42,7 @@ export type StillMonitored = ReadonlyMap<JudgedWorkload, readonly PolicyExceptio
  * @param switched the namespaces that this command switches to protect mode. Only they get new exceptions, because a
  *   violation must not move an already protected workload back to monitor mode.
  */
-export function planGradualRun(judged: readonly JudgedWorkload[], switched: ReadonlySet<string>): GradualRun {
+export function planGradualRun(judged: readonly WorkloadCheck[], switched: ReadonlySet<string>): GradualRun {
   const added: ExceptionScope[] = [];
   const released = new Set<string>();
   const needed = new Set<string>();
@@ -73,7 +73,7 @@ export function planGradualRun(judged: readonly JudgedWorkload[], switched: Read
  * Returns a key for each sidecar that was injected into a workload which is ready for protect mode. The key consists of
  * the namespace, the image and the container name.
  */
-function findReadySidecars(judged: readonly JudgedWorkload[]): ReadonlySet<string> {
+function findReadySidecars(judged: readonly WorkloadCheck[]): ReadonlySet<string> {
   const keys = new Set<string>();
   for (const workload of judged.filter(({ verdict }) => verdict === 'ready')) {
     for (const [container, image] of listInjected(workload))
@@ -86,10 +86,7 @@ function findReadySidecars(judged: readonly JudgedWorkload[]): ReadonlySet<strin
  * Returns whether `exceptions` is not empty and covers only sidecars, so that the application stays protected. An
  * exception counts if it names an image and a container other than the first, which is taken to be the application.
  */
-function coverOnlySidecars(
-  { object, pods }: JudgedWorkload,
-  exceptions: readonly PolicyException[],
-): boolean {
+function coverOnlySidecars({ object, pods }: WorkloadCheck, exceptions: readonly PolicyException[]): boolean {
   const main = (object?.template ?? pods[0])?.spec?.containers[0]?.name;
   if (main === undefined || exceptions.length === 0) return false;
   return exceptions.every(({ image, container = main }) => image !== undefined && container !== main);
@@ -121,11 +118,11 @@ export function toGradualEdit({ added, ended }: GradualRun, namespace?: string):
  * @param policies the policy of each namespace, as it will be after the command
  */
 export function findStillMonitored(
-  judged: readonly JudgedWorkload[],
+  judged: readonly WorkloadCheck[],
   policies: readonly WorkloadPolicy[],
 ): StillMonitored {
   const specs = new Map(policies.map(({ metadata, spec }) => [metadata.namespace, spec]));
-  const waiting = new Map<JudgedWorkload, readonly PolicyException[]>();
+  const waiting = new Map<WorkloadCheck, readonly PolicyException[]>();
   for (const workload of judged) {
     const spec = specs.get(workload.namespace);
     const exceptions = spec === undefined ? [] : exceptionsOf(spec, workload).filter(isUntilReady);
@@ -162,7 +159,7 @@ export function describeImageExceptions(waiting: StillMonitored): Note[] {
   return [{ warning, details }];
 }
 
-export function reportGradualRun(judged: readonly JudgedWorkload[], waiting: StillMonitored): Write {
+export function reportGradualRun(judged: readonly WorkloadCheck[], waiting: StillMonitored): Write {
   let switched = 0;
   let withSidecars = 0;
   for (const workload of judged.filter(({ verdict }) => verdict === 'ready')) {

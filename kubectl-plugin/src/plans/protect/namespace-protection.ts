@@ -17,7 +17,7 @@ import { createImagePolicy, IMAGE_POLICY, planVolumes, toAllPods } from './names
 import type { Plan } from '../plan.ts';
 import {
   type Answers,
-  describeAdditions,
+  describeShellRule,
   describeNext,
   type Evidence,
   type NamespaceState,
@@ -137,7 +137,7 @@ export function toNamespaceWrite(
     evidence,
     rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous.metadata),
     restartsEvidence: isUntried,
-    effects: [allowed, describeAdditions(additions)].filter((each) => each !== undefined),
+    effects: [allowed, describeShellRule(additions)].filter((each) => each !== undefined),
     notes: [],
     losses: [],
     wait: awaitPolicy(handle, { change: withRequest }),

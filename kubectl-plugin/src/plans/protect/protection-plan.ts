@@ -26,7 +26,7 @@ import {
   reportPolicy,
 } from './protection-writes.ts';
 import { describeCounts } from './readiness-preview.ts';
-import { createWithRules, planRefusalForHelm, writeRules } from '../rules/rule-additions.ts';
+import { createWithRules, planRefusalForHelm, writeRules } from '../rules/stricter-rules.ts';
 import { suggestShellExceptions } from './shell-exceptions.ts';
 import { readFreshDraft } from './stale-statuses.ts';
 

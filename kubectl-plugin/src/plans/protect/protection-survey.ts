@@ -30,7 +30,7 @@ import type { Answers, Evidence, PolicyWrite, ProtectionDraft } from './protecti
 import { type PreviewedWorkload, previewReadiness } from './readiness-preview.ts';
 import { warnOfRecordings } from './recording.ts';
 import { previewRefusals } from './refusal-preview.ts';
-import { describeNextApply } from '../rules/rule-additions.ts';
+import { describeNextApply } from '../rules/stricter-rules.ts';
 import { previewFirstStarts } from './unseen-starts.ts';
 import { previewTasks } from './workload-tasks.ts';
 

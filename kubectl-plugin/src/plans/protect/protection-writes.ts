@@ -159,7 +159,7 @@ export function describeNext(mode: PolicyMode, scope: string, where: string): re
 }
 
 /** Returns a sentence that explains `shells: Deny` to the user, if that rule is among the `additions`. */
-export function describeAdditions(additions: Settings | undefined): string | undefined {
+export function describeShellRule(additions: Settings | undefined): string | undefined {
   return (
     additions?.shells &&
     'The policy allows shells, and wrappers such as env and xargs, only when an entrypoint, a probe, a hook or kubectl exec starts them.'

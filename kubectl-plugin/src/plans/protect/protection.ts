@@ -59,7 +59,7 @@ import { type Plan, toWarnings } from '../plan.ts';
 import { previewPlatform } from './platform-namespaces.ts';
 import {
   type Answers,
-  describeAdditions,
+  describeShellRule,
   describeNext,
   type Evidence,
   type NamespaceState,
@@ -262,7 +262,7 @@ function keepRules({ additions }: ClusterRequest): RuleEdit {
     part: 'enforced',
     restartsEvidence: false,
     deniesShells: additions?.shells === 'Deny',
-    effect: describeAdditions(additions),
+    effect: describeShellRule(additions),
   };
 }
 

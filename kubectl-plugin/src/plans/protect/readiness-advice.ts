@@ -14,7 +14,7 @@ import { listBulkExceptions } from '../../views/exceptions/bulk-exceptions.ts';
 import { WorkloadOrigins } from '../../views/exceptions/lasting-scope.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
 import { adviseNow, settingsCommand } from '../../views/advice/violation-remedies.ts';
-import type { JudgedWorkload } from '../../views/workloads/workload-readiness.ts';
+import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
 import { findAllowCommand, SHOWN_FILES, type TaskContext } from './workload-tasks.ts';
 
 type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkException; step: Advice }>;
@@ -49,7 +49,7 @@ export class ReadinessAdvice {
    * Returns suggested commands that allow the programs which the workload runs. If their arguments are needed first,
    * the commands start recording them. The result is empty if only a broad rule could allow the programs.
    */
-  of(workload: JudgedWorkload): Paragraph[] {
+  of(workload: WorkloadCheck): Paragraph[] {
     const { denied, observation, scopes } = workload;
     if (scopes.length === 0) return [];
     const unknown = observation.gap?.record;
@@ -80,7 +80,7 @@ export class ReadinessAdvice {
    * deliberately has no command to paste. The result is empty if no narrow rule could allow any of those shell
    * commands.
    */
-  adviseOnReview({ denied }: JudgedWorkload): Paragraph[] {
+  adviseOnReview({ denied }: WorkloadCheck): Paragraph[] {
     const own = denied.flatMap(({ exec }) => this.#listShells().get(exec) ?? []);
     const left = own.flatMap(({ grant, step }) => findLeft(grant, step) ?? []);
     if (left.every(({ cause, settings }) => cause === 'token' || settings === undefined)) return [];
@@ -100,7 +100,7 @@ export class ReadinessAdvice {
   }
 
   /** Returns whether `policy allow --from-violations -A` would allow at least one shell command of the workload. */
-  isServedInBulk({ denied }: JudgedWorkload): boolean {
+  isServedInBulk({ denied }: WorkloadCheck): boolean {
     const own = denied.flatMap(({ exec }) => this.#listShells().get(exec) ?? []);
     return own.some(({ grant, step }) => isWritten(grant, step));
   }

@@ -18,7 +18,7 @@ import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { findUnlistable, findUnlistableCredential } from '../../views/advice/shell-suggestions.ts';
 import { clusterRecordingCommand, rulesFor } from '../../views/advice/violation-remedies.ts';
-import type { JudgedWorkload } from '../../views/workloads/workload-readiness.ts';
+import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
 import { groupsOf } from '../../base/groups.ts';
 import { clusterScope } from './namespace-policy.ts';
 import type { PreviewTarget } from './protection-preview.ts';
@@ -46,7 +46,7 @@ const HEADINGS: Readonly<Record<ReadinessCause, string>> = {
 /**
  * A workload with its readiness for protect mode. `target` has the policy that its namespace will have after `protect`.
  */
-export interface PreviewedWorkload extends JudgedWorkload {
+export interface PreviewedWorkload extends WorkloadCheck {
   readonly target: PreviewTarget;
 }
 
@@ -55,7 +55,7 @@ interface PreviewedRound {
   readonly readyAfter: ReadyAfter;
 }
 
-export function describeCounts(judged: readonly JudgedWorkload[]): string {
+export function describeCounts(judged: readonly WorkloadCheck[]): string {
   const {
     ready = [],
     needsChange = [],
@@ -335,7 +335,7 @@ function scopeOf(policy: WorkloadPolicy): string {
   return manager === undefined ? `namespace ${policy.metadata.namespace}` : clusterScope(manager);
 }
 
-function describeObservation(ready: readonly JudgedWorkload[]): string[] {
+function describeObservation(ready: readonly WorkloadCheck[]): string[] {
   const sorted = ready.toSorted((one, other) => one.observedMs - other.observedMs);
   const [youngest, oldest] = [sorted[0], sorted.at(-1)];
   if (youngest === undefined || oldest === undefined) return [];
@@ -346,7 +346,7 @@ function describeObservation(ready: readonly JudgedWorkload[]): string[] {
   ];
 }
 
-function describePastGaps(ready: readonly JudgedWorkload[]): string[] {
+function describePastGaps(ready: readonly WorkloadCheck[]): string[] {
   const lines = ready.flatMap(({ title, observation: { gap } }) =>
     gap === undefined ? [] : `  ${title}: ${describeGap(gap)}`,
   );
@@ -357,7 +357,7 @@ function describePastGaps(ready: readonly JudgedWorkload[]): string[] {
   ];
 }
 
-function describeSessions(judged: readonly JudgedWorkload[]): string[] {
+function describeSessions(judged: readonly WorkloadCheck[]): string[] {
   const lines = judged
     .filter(({ sessions }) => sessions.length > 0)
     .map(

@@ -15,7 +15,7 @@ import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { findReplacement } from '../../views/workloads/binding-step.ts';
 import type { NamedReadiness } from '../../views/workloads/listed-readiness.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
-import type { JudgedWorkload } from '../../views/workloads/workload-readiness.ts';
+import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
 import type { ReadyAfter, StillMonitored } from './gradual-protection.ts';
 import { type AllowFacts, ReadinessAdvice } from './readiness-advice.ts';
 
@@ -59,7 +59,7 @@ export interface StepContext {
  * @param exceptions the exceptions that keep the workload in monitor mode
  */
 export function describeStep(
-  judged: JudgedWorkload,
+  judged: WorkloadCheck,
   exceptions: readonly PolicyException[],
   context: StepContext,
 ): ListedStep {
@@ -194,7 +194,7 @@ export function toReadyAfterWords(policy: WorkloadPolicy, { text } = USUAL_READY
   return ['protect', ...scope, '--mode', 'protect', '--ready-after', text];
 }
 
-function isAcknowledged({ records, denied, sessions }: JudgedWorkload, { status }: WorkloadPolicy): boolean {
+function isAcknowledged({ records, denied, sessions }: WorkloadCheck, { status }: WorkloadPolicy): boolean {
   const active: readonly object[] = status?.violations ?? [];
   const own = records.filter((record) => !sessions.some(({ exec }) => exec === record));
   return own.some((each) => !active.includes(each)) && !denied.some(({ exec }) => active.includes(exec));
@@ -206,10 +206,10 @@ function isAcknowledged({ records, denied, sessions }: JudgedWorkload, { status 
  * further exception that keeps them in monitor mode.
  */
 function listDenied(
-  judged: JudgedWorkload,
+  judged: WorkloadCheck,
   ended: readonly PolicyException[],
   waiting: StillMonitored,
-): JudgedWorkload['denied'] {
+): WorkloadCheck['denied'] {
   if (ended.every(({ image }) => image === undefined)) return judged.denied;
   const denied = [...judged.denied];
   for (const [other, exceptions] of waiting) {
@@ -222,7 +222,7 @@ function listDenied(
   return denied;
 }
 
-function describeCost(denied: JudgedWorkload['denied']): string {
+function describeCost(denied: WorkloadCheck['denied']): string {
   if (denied.length === 0) return 'may deny a program that monitor mode has not reported';
   const recorded = new Set(
     denied.flatMap(({ exec }) => (exec.arguments === undefined ? [] : exec.executablePath)),
@@ -242,7 +242,7 @@ function describeCost(denied: JudgedWorkload['denied']): string {
  * Returns a list with the kubectl command that replaces the workload's pods. The list is empty if there is no such
  * command, as for a Job or a CronJob.
  */
-function listRestarts({ workload, namespace, object, pods }: JudgedWorkload): string[] {
+function listRestarts({ workload, namespace, object, pods }: WorkloadCheck): string[] {
   const running = pods.filter((pod) => !isFinished(pod));
   // If another object owns the workload, its controller would undo a `rollout restart`, so do not suggest that.
   const words = findReplacement(

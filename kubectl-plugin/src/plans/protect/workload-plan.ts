@@ -33,7 +33,7 @@ import { type Batch, CONTINUE, type Plan, type PlanStep, toWarnings, type Task }
 import { planPromotion } from '../proposals/promotion.ts';
 import { previewDenials } from './protection-preview.ts';
 import { warnOfRecordings } from './recording.ts';
-import { writeRules } from '../rules/rule-additions.ts';
+import { writeRules } from '../rules/stricter-rules.ts';
 import { awaitPods } from '../rollout-wait.ts';
 import { awaitPolicy } from '../waits.ts';
 import {

@@ -20,7 +20,7 @@ import {
 import { withUnlistableNotes } from '../../views/workloads/unlistable-workloads.ts';
 import { ownersIn } from '../../views/workloads/workload-pods.ts';
 import { countPodsByPolicy } from '../../views/pods/pod-protection.ts';
-import { judgeInNamespace, type WorkloadFacts } from '../../views/workloads/workload-rows.ts';
+import { podStatesIn, type WorkloadFacts } from '../../views/workloads/workload-rows.ts';
 import { listWorkloadSteps } from '../../plans/next-commands.ts';
 import {
   type ListedWorkload,
@@ -78,7 +78,7 @@ export function toNamespaceModel(stored: NamespaceContents, context: ReadinessCo
       openings: row.openUntil === undefined ? [] : findOpenings(policies, row),
     }),
   );
-  const judged = judgeInNamespace(contents, pods);
+  const judged = podStatesIn(contents, pods);
   // Find the nodes that run pods but have no ready agent. A node may have been excluded from the agent's DaemonSet on
   // purpose, so report it only if it has an agent pod, or if a pod's enforcement there is not confirmed.
   const withoutAgent = judged

@@ -25,7 +25,7 @@ import { selectWorst } from './violation-groups.ts';
 import { countViolations, reportingOf, toViolationPage, toViolationsView } from './violation-view.ts';
 import type { ObjectRef } from '../../cluster/objects.ts';
 import { groupByWorkload } from '../../views/workloads/workload-pods.ts';
-import { judgeInNamespace } from '../../views/workloads/workload-rows.ts';
+import { podStatesIn } from '../../views/workloads/workload-rows.ts';
 import { formatCsv } from '../../output/csv.ts';
 import { CSV_COLUMNS, STATES } from '../../output/workload-row.ts';
 import { describeRecentlyDisplaced } from '../../views/violations/displaced-violations.ts';
@@ -320,7 +320,7 @@ export function toWorkloadList(snapshot: ClusterSnapshot, route: Route) {
 function toWorkloadView(model: NamespaceModel, route: Route) {
   const workload = model.rows.find(({ kind, name }) => `${kind}/${name}` === route.name);
   if (workload === undefined) return undefined;
-  const pods = judgeInNamespace(model, groupByWorkload(model).get(route.name)?.pods ?? [])
+  const pods = podStatesIn(model, groupByWorkload(model).get(route.name)?.pods ?? [])
     .map(({ podName, nodeName, state, note }) => ({ name: podName, node: nodeName, state, note }))
     .sort((one, other) => STATES.indexOf(one.state) - STATES.indexOf(other.state));
   const violations = model.violations.filter((group) => group.workload === route.name);

@@ -1,5 +1,5 @@
 // Works out the state of each pod, such as protected or monitored, from its policies, its node's agent and its Events.
-// This file collects the facts, and `judgePod` in lib/api makes the decision.
+// This file collects the facts, and `stateOfPod` in lib/api makes the decision.
 import {
   type ExclusionReason,
   findPlatformExclusion,
@@ -21,7 +21,7 @@ import {
   toPodContainers,
 } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { mayHaveApplied } from '@runtime-enforcer/api/status/nodes/confirmation';
-import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workloads/workload-state';
+import { stateOfPod, type StateOfPod } from '@runtime-enforcer/api/status/workloads/workload-state';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { findMonitorEnd } from '@runtime-enforcer/api/policy/exceptions/temporary-monitor';
 import { countEach } from '@runtime-enforcer/api/base/counts';
@@ -32,7 +32,7 @@ import { containerNames } from '../../cluster/workloads.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 
 /** A pod and its enforcement state. */
-export interface JudgedPod extends PodVerdict {
+export interface PodAndState extends StateOfPod {
   readonly namespace: string;
   readonly podName: string;
   readonly nodeName: string;
@@ -82,12 +82,12 @@ export interface ProtectionFacts extends AgentFacts {
 }
 
 /** Returns the state of each pod that names a policy or to which a policy applies, in the order of `facts.pods`. */
-export function podProtections(facts: ProtectionFacts): readonly JudgedPod[] {
-  return judgePods(facts).filter(({ isBound }) => isBound);
+export function podProtections(facts: ProtectionFacts): readonly PodAndState[] {
+  return assessPods(facts).filter(({ isBound }) => isBound);
 }
 
 /** Returns the state of every pod, including those without a policy, in the order of `facts.pods`. */
-export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
+export function assessPods(facts: ProtectionFacts): readonly PodAndState[] {
   const { pods, policies, agentNodes, productNamespaces = new Set(), containerEvents, outage } = facts;
   const byNamespace = Map.groupBy(policies.values(), ({ metadata }) => metadata.namespace);
   const summaries = new Map(
@@ -95,7 +95,7 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
   );
   const former = Map.groupBy(policies.values().filter(mayHaveApplied), ({ metadata }) => metadata.namespace);
   const nowMs = clusterNowMs();
-  return pods.map((pod): JudgedPod => {
+  return pods.map((pod): PodAndState => {
     const labels = labelsOf(pod);
     const binding = readPolicyBinding(labels);
     const { name: podName, namespace = '' } = pod.metadata;
@@ -107,7 +107,7 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
     const hasReadyAgent = agentNodes?.has(nodeName);
     const isAgentDown = hasReadyAgent === false && facts.installedNodes?.has(nodeName);
     const workload = findWorkloadOf(pod, facts.owners);
-    const judged = judgePod(
+    const judged = stateOfPod(
       {
         labels,
         workload,
@@ -167,12 +167,12 @@ export function findSelectedExclusion({ spec }: Pod): ExclusionReason | undefine
 /**
  * Returns the names of the policies that apply to a pod, including the one in its label even if that does not exist.
  */
-export function policyNamesOf({ policyName, policies }: JudgedPod): readonly string[] {
+export function policyNamesOf({ policyName, policies }: PodAndState): readonly string[] {
   return [...new Set([policyName, ...policies.map(({ policy }) => policy.metadata.name)])].filter(Boolean);
 }
 
 /** Counts, for each policy, the unfinished pods that use it. */
-export function countPodsByPolicy(pods: readonly JudgedPod[]): ReadonlyMap<PolicyKey, number> {
+export function countPodsByPolicy(pods: readonly PodAndState[]): ReadonlyMap<PolicyKey, number> {
   const unfinished = pods.filter(({ enforcement }) => enforcement.state !== 'finished');
   const keys = unfinished.flatMap((pod) =>
     policyNamesOf(pod).map((name) => toPolicyKey({ namespace: pod.namespace, name })),
@@ -208,7 +208,7 @@ export function describeUncheckedStarts(
   return clauses;
 }
 
-function enforcementOf(pod: Pod, { state, note }: PodVerdict): Enforcement {
+function enforcementOf(pod: Pod, { state, note }: StateOfPod): Enforcement {
   if (isFinished(pod)) return { state: 'finished' };
   if (state === 'notEnforceable' || state === 'unknown') return { state: 'notEnforced', why: note };
   return { state: pod.spec?.nodeName ? 'enforced' : 'pending' };

@@ -4,7 +4,7 @@ import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import { parseUncheckedStart } from '@runtime-enforcer/api/resources/container-event';
 import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
-import type { JudgedExec } from '@runtime-enforcer/api/status/workloads/known-file';
+import type { ExecQuery } from '@runtime-enforcer/api/status/workloads/known-file';
 import type { ContainerEvent } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { Pod } from '../../base/kube-types.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -18,7 +18,7 @@ import { listPodsByName } from '../pods/protection-facts.ts';
  */
 export async function describeGaps(
   { client, namespace }: Connection,
-  exec: JudgedExec,
+  exec: ExecQuery,
   pod: Pod,
   events: readonly ContainerEvent[] = [],
 ): Promise<string[]> {
@@ -38,7 +38,7 @@ export async function describeGaps(
  * Returns a sentence for each pod in which an agent found the program at `path` already running. The agent did not see
  * who started that program, so this function ignores the caller that the user has given to `explain`.
  */
-export function describeFoundRunning(exec: JudgedExec, path: string): string[] {
+export function describeFoundRunning(exec: ExecQuery, path: string): string[] {
   const records = exec.policies
     .flatMap(recordsOf)
     .filter(
@@ -56,6 +56,6 @@ export function describeFoundRunning(exec: JudgedExec, path: string): string[] {
   );
 }
 
-function isAskedAbout(owner: WorkloadReference | undefined, { workload }: JudgedExec): boolean {
+function isAskedAbout(owner: WorkloadReference | undefined, { workload }: ExecQuery): boolean {
   return workload !== undefined && owner?.kind === workload.kind && owner.name === workload.name;
 }

@@ -14,12 +14,7 @@ import { describeReadiness, formatStep, type ListedReadiness } from '../../outpu
 import type { WorkloadRow } from '../../output/workload-row.ts';
 import { isParsed, orError } from '../pods/protection-facts.ts';
 import type { WorkloadKey } from './workload-pods.ts';
-import {
-  type JudgedWorkload,
-  checkWorkloads,
-  rulesSinceOf,
-  withoutUntilReady,
-} from './workload-readiness.ts';
+import { type WorkloadCheck, checkWorkloads, rulesSinceOf, withoutUntilReady } from './workload-readiness.ts';
 import type { WorkloadFacts } from './workload-rows.ts';
 
 /** The facts from outside a namespace that are needed to check the readiness of its workloads. */
@@ -37,7 +32,7 @@ export interface NamedReadiness {
    */
   readonly title: string;
   readonly policy: WorkloadPolicy;
-  readonly judged: JudgedWorkload;
+  readonly judged: WorkloadCheck;
   readonly readiness: ListedReadiness;
 }
 
@@ -124,7 +119,7 @@ function judgeUnder(
 }
 
 function toListed(
-  { verdict, obstacle, observation, observedMs, waiting }: JudgedWorkload,
+  { verdict, obstacle, observation, observedMs, waiting }: WorkloadCheck,
   unread: readonly string[],
 ): ListedReadiness {
   const common = { observedSeconds: Math.floor(observedMs / 1_000), isWaiting: waiting.length > 0 };

@@ -73,7 +73,7 @@ export interface ReadinessQuestion {
   readonly leastObservedMs?: number | undefined;
 }
 
-export interface JudgedWorkload extends WorkloadTraces, Readiness<Finding> {
+export interface WorkloadCheck extends WorkloadTraces, Readiness<Finding> {
   readonly namespace: string;
   /**
    * The name of the workload in messages, such as `Deployment shop/web`. The caller must escape unprintable characters
@@ -110,7 +110,7 @@ export function withoutUntilReady(policy: WorkloadPolicy): WorkloadPolicy {
  * Checks whether workloads are ready for protect mode, and returns the results sorted by `title`. A workload is checked
  * only if `question.policy` would begin to deny execs in it.
  */
-export function checkWorkloads(facts: WorkloadFacts, question: ReadinessQuestion): JudgedWorkload[] {
+export function checkWorkloads(facts: WorkloadFacts, question: ReadinessQuestion): WorkloadCheck[] {
   return new NamespaceEvidence(facts, question).judgeAll();
 }
 
@@ -185,7 +185,7 @@ class NamespaceEvidence {
       .filter(({ key, workload }) => !keys.has(key) && workload.kind !== 'Job' && workload.kind !== 'Pod');
   }
 
-  judgeAll(): JudgedWorkload[] {
+  judgeAll(): WorkloadCheck[] {
     const judged = this.#traces.flatMap((each) => this.#judge(each) ?? []).filter(isRelevant);
     const losses = this.#change.gaps.listLostScopes().filter((loss) => !this.#hasHeir(loss));
     for (const scope of [...(this.#waiting.exceptions ?? []), ...losses]) {
@@ -202,7 +202,7 @@ class NamespaceEvidence {
    * Checks whether one workload is ready for protect mode. Returns undefined if the planned policy denies nothing new
    * in that workload.
    */
-  #judge(traces: WorkloadTraces): JudgedWorkload | undefined {
+  #judge(traces: WorkloadTraces): WorkloadCheck | undefined {
     const { key, workload, object, pods, records, containers } = traces;
     const { policy, changesRules = false } = this.#question;
     const { before, after, rulesSinceMs } = this.#change;
@@ -304,7 +304,7 @@ class NamespaceEvidence {
  * nor pods is shown only if it still matters. Examples are that the policy would deny one of its execs, that an
  * exception keeps it in monitor mode, or that its violations were lost.
  */
-function isRelevant(judged: JudgedWorkload): boolean {
+function isRelevant(judged: WorkloadCheck): boolean {
   const { naming, hasSpec, records, waiting, denied, observation, verdict } = judged;
   if (hasSpec || denied.length > 0) return true;
   if (waiting.length > 0 && records.length === 0) return true;

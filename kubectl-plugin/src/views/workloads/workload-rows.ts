@@ -18,8 +18,8 @@ import type { Pod } from '../../base/kube-types.ts';
 import type { WorkloadPolicyUse, WorkloadRow } from '../../output/workload-row.ts';
 import {
   describeUncheckedStarts,
-  type JudgedPod,
-  judgePods,
+  type PodAndState,
+  assessPods,
   type ProtectionFacts,
 } from '../pods/pod-protection.ts';
 import {
@@ -70,9 +70,9 @@ export function workloadOfViolation({
 }
 
 /** Returns the state of each of the given pods under the policies of their namespace. */
-export function judgeInNamespace(facts: WorkloadFacts, pods: readonly Pod[]): readonly JudgedPod[] {
+export function podStatesIn(facts: WorkloadFacts, pods: readonly Pod[]): readonly PodAndState[] {
   const policies = new Map(facts.policies.map((each) => [toPolicyKey(each.metadata), each]));
-  return judgePods({ ...facts, pods, policies, owners: ownersIn(facts) });
+  return assessPods({ ...facts, pods, policies, owners: ownersIn(facts) });
 }
 
 /** A workload's row in the table, together with the objects that are needed to decide its next step. */
@@ -120,7 +120,7 @@ class NamespaceIndex {
   readonly #intendedNames = new Map<WorkloadKey | undefined, string>();
   /** For each policy name, the workloads whose template or pods name that policy. */
   readonly #users = new Map<string, WorkloadKey[]>();
-  readonly #judgedByPodName: ReadonlyMap<string, JudgedPod>;
+  readonly #judgedByPodName: ReadonlyMap<string, PodAndState>;
 
   constructor(facts: WorkloadFacts) {
     this.#facts = facts;
@@ -140,7 +140,7 @@ class NamespaceIndex {
         this.#users.set(name, users);
       }
     }
-    const judged = judgeInNamespace(facts, [...this.#groups.values()].flatMap(podsToJudge));
+    const judged = podStatesIn(facts, [...this.#groups.values()].flatMap(podsToJudge));
     this.#judgedByPodName = new Map(judged.map((each) => [each.podName, each]));
   }
 
@@ -250,7 +250,7 @@ function namedPolicies({ template, pods }: WorkloadPods): readonly string[] {
  * Returns the policies of these pods, each with its mode, or `mixed` if the mode differs among them. A policy that a
  * pod names is included even if it restricts none of the pod's containers.
  */
-function policiesOf(pods: readonly JudgedPod[]): readonly WorkloadPolicyUse[] {
+function policiesOf(pods: readonly PodAndState[]): readonly WorkloadPolicyUse[] {
   const uses = new Map<string, WorkloadPolicyUse>();
   for (const { policy: first, policies } of pods) {
     const isIdle = first !== undefined && !policies.some(({ policy }) => policy === first);

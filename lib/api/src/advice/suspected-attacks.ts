@@ -8,7 +8,7 @@ import { shellCommandOf } from '../policy/suggestions/command-suggestion.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { hasShellName } from '../shell/known-programs.ts';
-import { judgeSession } from '../status/violations/session-verdict.ts';
+import { attributeExec } from '../status/violations/exec-attribution.ts';
 import { causeOf, workloadKey } from '../status/violations/violation-alerts.ts';
 import type { AdvisedExec, Question } from './case.ts';
 import { findInjectionsAmong } from './suspicion.ts';
@@ -30,7 +30,7 @@ export function isSuspectedAttack(exec: AdvisedExec, { policy, policies, workloa
   const isDropped = mayBeDropped(exec) && !isUsualFile(exec);
   if (!isDropped && !policies.some((each) => findAdditions(each).has(exec))) return false;
   const isEnteredOnlyBySessions = workloads?.isEnteredOnlyBySessions(exec) ?? false;
-  if (judgeSession(exec, { isEnteredOnlyBySessions }) === 'session') return false;
+  if (attributeExec(exec, { isEnteredOnlyBySessions }) === 'session') return false;
   return !isAllowedBy(rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), exec);
 }
 

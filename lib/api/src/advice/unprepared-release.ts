@@ -9,7 +9,7 @@ import { mayBeDropped } from '../policy/recorded-exec.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import { fromExceptedWorkload, type WorkloadReference } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
-import { judgeSession } from '../status/violations/session-verdict.ts';
+import { attributeExec } from '../status/violations/exec-attribution.ts';
 import { causeOf, outcomeOf } from '../status/violations/violation-alerts.ts';
 import type { Advice } from './adviser.ts';
 import { findSuspectedAttacks } from './suspected-attacks.ts';
@@ -125,7 +125,7 @@ function hasSignOfAttack(advice: Advice, scope: NarrowScope): boolean {
     record.reason === 'OtherMountNamespace';
   const suspects = advice.policies
     .flatMap(({ status }) => status?.violations ?? [])
-    .filter((record) => isSuspect(record) && judgeSession(record) !== 'session');
+    .filter((record) => isSuspect(record) && attributeExec(record) !== 'session');
   return [...findSuspectedAttacks(advice), ...suspects].some((exec) => isInScope(exec, scope));
 }
 

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LISTS } from '../resources/rule-settings.ts';
 import type { ExecutablePath } from './executable-path.ts';
-import { judgeExec } from '../status/workloads/exec-verdict.ts';
+import { decideExec } from '../status/workloads/exec-decision.ts';
 import { POLICY_LABEL } from '../resources/api-names.ts';
 import { findPattern, parsePathPattern, type PathPattern } from './path-pattern.ts';
 import { runPolicyTest } from '../policy/policy-test.ts';
@@ -72,7 +72,7 @@ describe('a pattern', () => {
           )[0]?.failure === undefined,
           simulate(policy.spec, [{ containerName: 'app', executablePath: path, occurrences: 1 }], 0).passing
             .execs === 1,
-          judgeExec({ ...pod, ...exec, policies: [policy] }).outcome === 'allowed',
+          decideExec({ ...pod, ...exec, policies: [policy] }).outcome === 'allowed',
         ]).toEqual([expected, expected, expected]);
       }),
       { numRuns: 1_000 },

@@ -7,7 +7,7 @@ import {
 } from '../resources/cluster-workload-policy.ts';
 import { workloadPolicyObject } from '../resources/plain-object.ts';
 import { formatFieldError, type Parsed } from '../schema/field-error.ts';
-import { summarizeNamespaces, type NamespaceVerdict } from '../status/workloads/namespace-summary.ts';
+import { summarizeNamespaces, type StateInNamespace } from '../status/workloads/namespace-summary.ts';
 import { admissionOf, readCrd } from '../testing/custom-resource.ts';
 import { structuralProblems } from '../testing/structural-schema.ts';
 import {
@@ -214,7 +214,7 @@ describe('the status', () => {
     violationCount: 2 * activeViolationCount,
   });
   const input = { generation: 3, problem: undefined, before: NO_CLUSTER_STATUS, now: '2026-01-01T00:00:00Z' };
-  const verdicts: NamespaceVerdict[] = [
+  const verdicts: StateInNamespace[] = [
     ...Array.from({ length: 30 }, (_, index) => ({ ...verdict(`n${index}`, index), code: 'Ready' as const })),
     { ...verdict('a', 0), code: 'Overridden', message: 'other' },
     { ...verdict('b', 0), code: 'Transitioning' },

@@ -167,7 +167,7 @@ export function readStatusRun({ initContainers }: InitLayout, status: InitStatus
  */
 export function readEarliestBegin(layout: InitLayout, status: InitStatus): number | undefined {
   const { initContainerStatuses = [], containerStatuses, ephemeralContainerStatuses = [] } = status;
-  const opening = listOpeningContainers(layout);
+  const opening = listFirstContainers(layout);
   const first = initContainerStatuses.find(({ name }) => name === opening.at(-1));
   const startedMs = toMs((first?.state?.terminated ?? first?.state?.running)?.startedAt);
   if (containerStatuses === undefined || Number.isNaN(startedMs)) return undefined;
@@ -213,7 +213,7 @@ export function readLatestInitStart(
 }
 
 /** Returns the containers that a pod starts first: any leading sidecars, and then the first ordinary init container. */
-export function listOpeningContainers({ initContainers }: InitLayout): readonly string[] {
+export function listFirstContainers({ initContainers }: InitLayout): readonly string[] {
   const first = initContainers.findIndex(({ isSidecar }) => !isSidecar);
   return initContainers.slice(0, first + 1).map(({ name }) => name);
 }

@@ -7,13 +7,13 @@
 import type { Placeholder, Quoting } from './placeholders.ts';
 import type { RedactionMark } from './redaction-mark.ts';
 import { BYTE_CLASS, CLASS_SYMBOL_BASE, classOf, DIGITS, NOT_AT_WORD_START } from './symbols.ts';
-import { advanceInWord, canEndWord, listSymbolsInWord, type WideWord } from './wide-word.ts';
+import { advanceInWord, canEndWord, listSymbolsInWord, type QuotableWord } from './quotable-word.ts';
 
 /**
  * An allowed shell command is matched as a sequence of steps. Each step is a fixed byte, a `{}`, or a whole word that
  * contains `{}{}`. The step after such a word is always a fixed byte, and the step before it is never a placeholder.
  */
-export type EntryStep = number | Placeholder | WideWord;
+export type EntryStep = number | Placeholder | QuotableWord;
 
 /**
  * The classes of bytes that `{}` matches in each kind of quotes. Outside quotes, `{}` matches no byte above 127. In
@@ -164,6 +164,6 @@ function isPlaceholder(step: EntryStep | undefined): step is Placeholder {
   return typeof step === 'object' && step.kind === 'placeholder';
 }
 
-function isWord(step: EntryStep | undefined): step is WideWord {
+function isWord(step: EntryStep | undefined): step is QuotableWord {
   return typeof step === 'object' && step.kind === 'word';
 }

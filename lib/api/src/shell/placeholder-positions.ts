@@ -19,11 +19,11 @@ import {
   type Placeholder,
   type Quoting,
 } from './placeholders.ts';
-import { parseWideWord, startOf, type WideWord } from './wide-word.ts';
+import { parseQuotable, startOf, type QuotableWord } from './quotable-word.ts';
 
 /** A `{}`, or a whole word that contains `{}{}`, with its position in the entry. */
 interface LocatedPlaceholder extends Range {
-  readonly step: Placeholder | WideWord;
+  readonly step: Placeholder | QuotableWord;
 }
 
 interface AcceptedEntry {
@@ -376,7 +376,7 @@ class PlaceholderFinder {
     if (this.hasPlaceholder(word) && /[<>]/.test(this.source.charAt(word.end)))
       throw new Refusal(`${this.show(word)} could be taken for the file descriptor of a redirection`);
     const written = this.entry.slice(word.pos, word.end);
-    if (written.includes(WIDE_PLACEHOLDER)) return this.readWideWord(word);
+    if (written.includes(WIDE_PLACEHOLDER)) return this.readQuotable(word);
     const pieces = this.toPieces(word);
     const isExpanded = pieces.some(
       ({ kind }) => kind === 'substitution' || (kind === 'pattern' && this.hasPlaceholder(word)),
@@ -387,8 +387,8 @@ class PlaceholderFinder {
     return { constant: isConstant ? word.value : undefined, beforePlaceholder: undefined, isExpanded };
   }
 
-  private readWideWord(word: Word): Operand {
-    const step = parseWideWord(this.entry.slice(word.pos, word.end));
+  private readQuotable(word: Word): Operand {
+    const step = parseQuotable(this.entry.slice(word.pos, word.end));
     if (typeof step === 'string') throw new Refusal(`${this.show(word)} ${step}`);
     this.placeholders.push({ pos: word.pos, end: word.end, step });
     this.findings.isNewer = true;

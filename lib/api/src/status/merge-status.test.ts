@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseWith } from '../schema/validators.ts';
-import { nodeStatus, type NodeFacts, nodeVerdict, type PolicyFacts } from './nodes/node-status.ts';
+import { nodeStatus, type NodeFacts, decideState, type PolicyFacts } from './nodes/node-status.ts';
 import { policyStatus, type StatusInput } from './merge-status.ts';
 import { workloadPolicyStatusObject } from '../resources/plain-object.ts';
 import { NO_STATUS, workloadPolicyStatus } from '../resources/workload-policy-status.ts';
@@ -17,7 +17,7 @@ const reported = (policy: Partial<PolicyFacts> = {}, node: Partial<typeof NODE> 
   policy: { ...POLICY, ...policy },
 });
 
-describe('nodeVerdict', () => {
+describe('decideState', () => {
   it.each<[string, NodeFacts, string, string, string?]>([
     ['all is well', reported(), 'Ready', ''],
     [
@@ -50,7 +50,7 @@ describe('nodeVerdict', () => {
       'OverrideMonitor',
     ],
   ])('%s', (_, facts, code, message, reason) => {
-    expect(nodeVerdict(WANTED, facts)).toEqual({
+    expect(decideState(WANTED, facts)).toEqual({
       code,
       reason,
       message: expect.stringContaining(message) as string,
@@ -59,11 +59,11 @@ describe('nodeVerdict', () => {
 
   it('reports a new policy that a node has not loaded as transitioning', () => {
     const facts: NodeFacts = { kind: 'reported', node: NODE };
-    expect(nodeVerdict({ ...WANTED, isNew: true }, facts).code).toBe('Transitioning');
+    expect(decideState({ ...WANTED, isNew: true }, facts).code).toBe('Transitioning');
   });
 
   it('escapes and truncates agent messages', () => {
-    const { message } = nodeVerdict(WANTED, reported({ state: 'error', message: '\n\u202E'.repeat(5_000) }));
+    const { message } = decideState(WANTED, reported({ state: 'error', message: '\n\u202E'.repeat(5_000) }));
     expect(message.length).toBe(1024);
     expect(message).toMatch(/^[ -~]*…$/);
   });

@@ -7,7 +7,7 @@ import { withDisplaced } from './violations/displaced-violations.ts';
 import type { ExclusionReason } from './nodes/agent-placement.ts';
 import { withExcludedNodes } from './nodes/excluded-nodes.ts';
 import { withLostEvidence } from './violations/lost-evidence.ts';
-import { nodeStatus, type NamedVerdict, type NodeStatus } from './nodes/node-status.ts';
+import { nodeStatus, type NodeAndState, type NodeStatus } from './nodes/node-status.ts';
 import { toObservedRules } from './nodes/observed-rules.ts';
 import { toPodNodes } from './nodes/pod-nodes.ts';
 import { statusMessage } from './status-message.ts';
@@ -43,7 +43,7 @@ export interface StatusInput {
   readonly previousSpec?: WorkloadPolicySpec | undefined;
   readonly generation: number | undefined;
   readonly before: WorkloadPolicyStatus;
-  readonly verdicts: readonly NamedVerdict[];
+  readonly verdicts: readonly NodeAndState[];
   /** The number of further nodes that have loaded the policy and are not listed in `verdicts`. */
   readonly readyNodes?: number;
   /** The nodes that run pods of the policy but cannot have an agent, with the reason. They are not in `verdicts`. */

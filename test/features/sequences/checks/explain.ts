@@ -1,4 +1,4 @@
-import type { ExecVerdict } from '@runtime-enforcer/api/status/workloads/exec-verdict';
+import type { ExecDecision } from '@runtime-enforcer/api/status/workloads/exec-decision';
 import type { KernelDecision } from '../../../harness/memory-cluster/memory-kernel.ts';
 import { SERVER } from '../../../harness/memory-cluster/workload-objects.ts';
 import { EXECS } from '../applications.ts';
@@ -43,7 +43,7 @@ export const checkExplain: Check = async (world, random) => {
     ...options,
   ];
   const { stdout, stderr } = await world.cluster.tryRun(words, { skewMs: world.skewMs });
-  const answer = stdout === '' ? undefined : (JSON.parse(stdout) as ExecVerdict).answer;
+  const answer = stdout === '' ? undefined : (JSON.parse(stdout) as ExecDecision).answer;
   if (world.isDisturbed && (answer === undefined || answer === 'notConfirmed')) return;
   const { verdict, byRole } = pod.decide(exec.path, exec.facts);
   if (answer === (verdict === 'denied' ? 'denied' : 'runs')) return;

@@ -1,4 +1,4 @@
-import type { ExecVerdict } from '@runtime-enforcer/api/status/workloads/exec-verdict';
+import type { ExecDecision } from '@runtime-enforcer/api/status/workloads/exec-decision';
 import { APPLICATIONS, EXECS } from '../applications.ts';
 import type { Check } from '../world.ts';
 
@@ -13,6 +13,6 @@ export const checkLostPods: Check = async (world, random) => {
   if (pods.length === 0) return;
   const { name, namespace = '' } = random.pick(pods).object.metadata;
   const { stdout } = await cluster.tryRun(`explain ${name} ${EXECS.miner.path} -n ${namespace} -o json`);
-  if (stdout !== '' && (JSON.parse(stdout) as ExecVerdict).answer !== 'notConfirmed')
+  if (stdout !== '' && (JSON.parse(stdout) as ExecDecision).answer !== 'notConfirmed')
     world.report('"explain" confirms a pod of a lost node', name, stdout);
 };

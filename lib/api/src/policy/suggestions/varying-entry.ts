@@ -86,7 +86,7 @@ export function toShellEntry(
     if (piece.kind === 'program') return refuse('the program or its script has a generated name');
     if (similar.every((each) => COMMAND_LINE.test(each.pieces[index]?.value ?? '')))
       return refuse('a value is itself a command line, which a second shell may run');
-    const wide = piece.kind === 'expansion' ? undefined : toWideWord(pattern);
+    const wide = piece.kind === 'expansion' ? undefined : toQuotable(pattern);
     const isWide = wide !== undefined && keepsShellClosed(neutral.with(index, wide).join(''));
     const word = isWide ? wide : toPlainWord(piece, pattern);
     if (word === undefined)
@@ -146,7 +146,7 @@ function provideForSigns(
   return { signedVariables, signedWords: listSignedEntries(entry, offsets), ofSigns };
 }
 
-function toWideWord({ prefix, aroundCredentials, mayBeEmpty, mayBeNegative }: ValuePattern): string {
+function toQuotable({ prefix, aroundCredentials, mayBeEmpty, mayBeNegative }: ValuePattern): string {
   if (aroundCredentials !== undefined) {
     const word = aroundCredentials.join(WIDE_PLACEHOLDER);
     // Keep `NAME=` outside the quotes, because the shell does not treat a word with a quoted name as an assignment.

@@ -12,7 +12,7 @@ import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import type { ExceptionSubject } from '../../policy/exceptions/exceptions.ts';
 import { countTransitioning, listedExclusion, listLateNodes, omitsExcludedNodes } from './excluded-nodes.ts';
 import { isUntouchedByEdit, isUntouchedOnLateNode } from './observed-rules.ts';
-import { countLost, MORE_NODES, type NodeVerdict, UNREACHABLE } from './node-status.ts';
+import { countLost, MORE_NODES, type StateOnNode, UNREACHABLE } from './node-status.ts';
 import { predatesPodsOn } from './pod-nodes.ts';
 import { isReadable, mayBindAnyPod } from '../../resources/policy-outline.ts';
 
@@ -52,7 +52,7 @@ interface PodNode {
    * Returns the state of a policy on this node, as the node's agent reports it. Only code that is connected to the
    * agents sets this function. If it is not set, the state is taken from the policy's status.
    */
-  readonly verdictOf?: (policy: WorkloadPolicy) => NodeVerdict;
+  readonly verdictOf?: (policy: WorkloadPolicy) => StateOnNode;
 }
 
 /** The kinds of problems, in order of precedence. If several policies have a problem, the earliest kind is shown. */

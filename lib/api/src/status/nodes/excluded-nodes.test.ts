@@ -7,10 +7,10 @@ import { NO_STATUS, type WorkloadPolicyStatus } from '../../resources/workload-p
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import { policyWith } from '../../testing/rules-example.ts';
 import { listTransitioning } from './excluded-nodes.ts';
-import { describeVerdict, judgeExec } from '../workloads/exec-verdict.ts';
+import { describeAnswer, decideExec } from '../workloads/exec-decision.ts';
 import { policyStatus, type StatusInput } from '../merge-status.ts';
 import { readStoredStatus } from '../stored-status.ts';
-import { judgePod, type PodFacts } from '../workloads/workload-state.ts';
+import { stateOfPod, type PodFacts } from '../workloads/workload-state.ts';
 
 const WEB = policyWith({ executables: { allowed: ['/app'] } });
 const POD = { labels: new Map([[POLICY_LABEL, 'web']]), isProductPod: false, nowMs: 0 };
@@ -39,7 +39,7 @@ function policyOn(input: Partial<StatusInput>): WorkloadPolicy & { status: Workl
 
 function judge(policy: WorkloadPolicy, name: string, facts: Partial<PodFacts> = {}) {
   const node = { name, hasReadyAgent: undefined };
-  return judgePod({ ...POD, containers: ['app'], problem: undefined, node, ...facts }, policy, {});
+  return stateOfPod({ ...POD, containers: ['app'], problem: undefined, node, ...facts }, policy, {});
 }
 
 it.each([1, MAX_STATUS_NODES - 1, MAX_STATUS_NODES, MAX_EXCLUDED_NODES])(
@@ -96,7 +96,7 @@ it('does not confirm the first pod on a node to a user who cannot list the agent
   expect(judge(policy, 'new')).toMatchObject({ state: 'unknown', note });
   const node = { name: 'new', hasReadyAgent: undefined };
   const exec = { ...POD, podName: 'web', container: 'app', path: '/x', node, policies: [policy] };
-  expect(judgeExec(exec).answer).toBe('notConfirmed');
+  expect(decideExec(exec).answer).toBe('notConfirmed');
 
   expect(judge(policy, 'new', { node: { name: 'new', hasReadyAgent: true } }).state).toBe('protected');
   expect(judge(policyOn({ podNodes: ['n1', 'new'] }), 'new').state).toBe('protected');
@@ -132,7 +132,7 @@ it.each<[ExclusionReason, string, string]>([
   // The BPF program of an earlier agent stays in the kernel.
   ['NodeSelector', 'notConfirmed', "not enforceable, because the agent's nodeSelector excludes the node"],
 ])('explains an exec on a node that is excluded as %s', (reason, answer, text) => {
-  const verdict = judgeExec({
+  const verdict = decideExec({
     ...POD,
     podName: 'web',
     container: 'app',
@@ -141,5 +141,5 @@ it.each<[ExclusionReason, string, string]>([
     policies: [policyOn({ excluded: nodes(1, reason) })],
   });
   expect(verdict.answer).toBe(answer);
-  expect(describeVerdict(verdict)).toContain(text);
+  expect(describeAnswer(verdict)).toContain(text);
 });

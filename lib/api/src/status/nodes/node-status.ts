@@ -50,15 +50,15 @@ export interface WantedPolicy {
   readonly isNew: boolean;
 }
 
-export interface NodeVerdict {
+export interface StateOnNode {
   readonly code: Exclude<NodeCode, ''>;
   readonly reason?: NodeReason;
   readonly message: string;
 }
 
 const NOT_LOADED = 'the policy is not loaded on the node';
-const READY: NodeVerdict = { code: 'Ready', message: '' };
-const PREVIOUS_EXCEPTIONS: NodeVerdict = {
+const READY: StateOnNode = { code: 'Ready', message: '' };
+const PREVIOUS_EXCEPTIONS: StateOnNode = {
   code: 'Transitioning',
   reason: 'PreviousExceptions',
   message: 'the node has the previous exceptions',
@@ -67,7 +67,7 @@ const PREVIOUS_EXCEPTIONS: NodeVerdict = {
  * The state of a "lost" node: Kubernetes cannot reach the node, and is deleting all of the policy's pods on it. A lost
  * node does not keep the policy from being `Ready`.
  */
-export const UNREACHABLE: NodeVerdict = {
+export const UNREACHABLE: StateOnNode = {
   code: 'Transitioning',
   reason: 'Unreachable',
   message: 'the node is unreachable',
@@ -79,28 +79,28 @@ export const UNREACHABLE: NodeVerdict = {
  * code `Transitioning` and the reason `Unreachable` would not do that, because the policy's phase ignores such nodes.
  * The reason is therefore set only if the code is `Missing`.
  */
-export function withUnreachableCause({ code }: NodeVerdict): NodeVerdict {
+export function withUnreachableCause({ code }: StateOnNode): StateOnNode {
   return code === 'Missing' ? { ...UNREACHABLE, code } : { code, message: UNREACHABLE.message };
 }
 
-const DETACHED: NodeVerdict = {
+const DETACHED: StateOnNode = {
   code: 'Failed',
   reason: 'Detached',
   message: 'nothing is checked on the node: the agent is not attached to the kernel',
 };
-const OVERRIDE_OFF: NodeVerdict = {
+const OVERRIDE_OFF: StateOnNode = {
   code: 'Failed',
   reason: 'OverrideOff',
   message: 'nothing is checked on the node: it was switched off with agent override',
 };
-const OVERRIDE_MONITOR: NodeVerdict = {
+const OVERRIDE_MONITOR: StateOnNode = {
   code: 'Failed',
   reason: 'OverrideMonitor',
   message: 'nothing is denied on the node: it was set to monitor with agent override',
 };
 
 /** Returns the state of a policy on one node, by comparing the wanted policy with what the node's agent reports. */
-export function nodeVerdict(wanted: WantedPolicy, facts: NodeFacts): NodeVerdict {
+export function decideState(wanted: WantedPolicy, facts: NodeFacts): StateOnNode {
   if (facts.kind === 'unconfirmed')
     return { code: facts.isOverdue ? 'Missing' : 'Transitioning', message: statusMessage(facts.why) };
   const { node, policy } = facts;
@@ -125,7 +125,7 @@ export function nodeVerdict(wanted: WantedPolicy, facts: NodeFacts): NodeVerdict
   }
 }
 
-function readyVerdict(wanted: WantedPolicy, policy: PolicyFacts): NodeVerdict {
+function readyVerdict(wanted: WantedPolicy, policy: PolicyFacts): StateOnNode {
   if (policy.mode !== wanted.mode) {
     return { code: 'Transitioning', message: `the node has the mode ${policy.mode}` };
   }
@@ -154,7 +154,7 @@ export function countLost(
   return status.phase === 'Ready' ? status.totalNodes - status.successfulNodes : 0;
 }
 
-export interface NamedVerdict extends NodeVerdict {
+export interface NodeAndState extends StateOnNode {
   readonly nodeName: string;
 }
 
@@ -176,7 +176,7 @@ export type NodeStatus = Pick<
  * @param readyNodes the number of further ready nodes that are not in `verdicts`
  */
 export function nodeStatus(
-  verdicts: readonly NamedVerdict[],
+  verdicts: readonly NodeAndState[],
   before: Pick<WorkloadPolicyStatus, 'nodesWithIssues' | 'nodesTransitioning'> | undefined,
   now: string,
   readyNodes = 0,
@@ -187,7 +187,7 @@ export function nodeStatus(
   const successfulNodes = totalNodes - transitioning.length - failed.length;
   const known = new Map<string, NodeIssue>(before?.nodesWithIssues);
   for (const { nodeName, ...issue } of before?.nodesTransitioning ?? []) known.set(nodeName, issue);
-  const issueOf = ({ nodeName, ...verdict }: NamedVerdict): NodeIssue => {
+  const issueOf = ({ nodeName, ...verdict }: NodeAndState): NodeIssue => {
     const last = known.get(nodeName);
     return { ...verdict, since: (last?.code === verdict.code ? last.since : undefined) ?? now };
   };
@@ -216,7 +216,7 @@ function moreIssues(known: ReadonlyMap<string, NodeIssue>, now: string): NodeIss
   return { code: 'Failed', message: MORE_ISSUES_MESSAGE, since };
 }
 
-function shown(verdicts: readonly NamedVerdict[]): readonly NamedVerdict[] {
+function shown(verdicts: readonly NodeAndState[]): readonly NodeAndState[] {
   return verdicts
     .toSorted((one, other) => (one.nodeName < other.nodeName ? -1 : 1))
     .slice(0, MAX_STATUS_NODES - 1);
@@ -226,7 +226,7 @@ function shown(verdicts: readonly NamedVerdict[]): readonly NamedVerdict[] {
  * Returns the phase of a policy. `Ready` requires at least one ready node, and ignores lost nodes
  * ({@link UNREACHABLE}).
  */
-function phaseOf(successful: number, failed: number, transitioning: readonly NodeVerdict[]): PolicyPhase {
+function phaseOf(successful: number, failed: number, transitioning: readonly StateOnNode[]): PolicyPhase {
   if (failed > 0) return 'Failed';
   const isChanging = transitioning.some(({ reason }) => reason !== UNREACHABLE.reason);
   return isChanging || successful === 0 ? 'Transitioning' : 'Ready';

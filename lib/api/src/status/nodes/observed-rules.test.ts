@@ -3,10 +3,10 @@ import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import { MAX_OBSERVED_EXCEPTIONS, NO_STATUS } from '../../resources/workload-policy-status.ts';
 import { policyWith } from '../../testing/rules-example.ts';
 import { policyStatus } from '../merge-status.ts';
-import type { NamedVerdict } from './node-status.ts';
-import { judgePod } from '../workloads/workload-state.ts';
+import type { NodeAndState } from './node-status.ts';
+import { stateOfPod } from '../workloads/workload-state.ts';
 
-const READY: NamedVerdict = { nodeName: 'n1', code: 'Ready', message: '' };
+const READY: NodeAndState = { nodeName: 'n1', code: 'Ready', message: '' };
 const OF_WEB = { workload: { kind: 'Deployment', name: 'web' }, executables: { allowed: ['/data/tool'] } };
 const OF_PROXY = { image: 'example.org/proxy', executables: { allowed: ['/data/tool'] } };
 
@@ -46,7 +46,7 @@ function statesUnder(policy: WorkloadPolicy): string[] {
       problem: undefined,
       nowMs: 0,
     };
-    return judgePod(pod, undefined, { namespaceWide: policy }).state;
+    return stateOfPod(pod, undefined, { namespaceWide: policy }).state;
   });
 }
 

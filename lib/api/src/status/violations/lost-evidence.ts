@@ -12,7 +12,7 @@ import {
   MAX_LOST_EVIDENCE,
   type WorkloadPolicyStatus,
 } from '../../resources/workload-policy-status.ts';
-import { judgeSession } from './session-verdict.ts';
+import { attributeExec } from './exec-attribution.ts';
 import { causeOf, type ViolationFacts, workloadKey } from './violation-alerts.ts';
 import {
   hasFullAcknowledgements,
@@ -145,7 +145,7 @@ function toNamespaceEntries(losses: readonly LostEvidence[]): LostEvidence[] {
  * `kubectl debug`. Such a violation says nothing about what the workload needs.
  */
 export function isKnownSession(record: ViolationFacts): boolean {
-  return causeOf(record) === 'session' && judgeSession(record) === 'session';
+  return causeOf(record) === 'session' && attributeExec(record) === 'session';
 }
 
 function findLostRecords(status: WorkloadPolicyStatus, { removed, spec }: Removal): ViolationRecord[] {

@@ -14,7 +14,7 @@ import { isPerRunKind, repositoryOfRecord, workloadOrPodOf } from '../../resourc
 import { fileUseOf, isConditionReason, type ViolationRecord } from '../../resources/violation.ts';
 import type { AcknowledgedViolation } from '../../resources/workload-policy-status.ts';
 import { hasShellName, isMultiCall, isShell } from '../../shell/known-programs.ts';
-import { judgeSession, keepsRepeating } from './session-verdict.ts';
+import { attributeExec, keepsRepeating } from './exec-attribution.ts';
 import { findAlarmSigns } from './violation-rank.ts';
 import { firstMsOf, lastMsOf, STATUS_LAG_MS } from './violation-rows.ts';
 
@@ -98,7 +98,7 @@ export interface ViolationAlert {
 export function causeOf(record: Omit<ViolationFacts, 'podName' | 'nodeName' | 'action'>): AlertCause {
   const { reason = 'Unlisted', fileState, origin, caller } = record;
   if (mayBeDropped(record)) return 'droppedProgram';
-  if (judgeSession(record) !== 'noSession')
+  if (attributeExec(record) !== 'noSession')
     return UNLISTED_REASONS.has(reason) && fileState !== 'Volume' ? 'session' : 'other';
   const isFromPodSpec = origin === 'snapshot' || caller === FIRST_PROGRAM || caller === RUNTIME;
   return findAlarmSigns(record).includes('shell') && !isFromPodSpec ? 'applicationShell' : 'other';

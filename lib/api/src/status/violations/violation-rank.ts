@@ -3,7 +3,7 @@ import { mayBeDropped, type RecordedExec } from '../../policy/recorded-exec.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { isChanged } from '../../resources/file-state.ts';
 import type { ViolationRecord } from '../../resources/violation.ts';
-import { judgeSession, keepsRepeating } from './session-verdict.ts';
+import { attributeExec, keepsRepeating } from './exec-attribution.ts';
 
 /**
  * The signs that an attacker or a person caused a violation, rather than an incomplete allow-list. The most serious
@@ -25,7 +25,7 @@ export function findAlarmSigns(
   if (reason === 'Changed' || isChanged(fileState)) signs.push('changedFile');
   else if (mayBeDropped(record)) signs.push('writableFile');
   if (dangerOf(executablePath)?.class === 'shell') signs.push('shell');
-  if (judgeSession(record) !== 'noSession' && !keepsRepeating([record])) signs.push('session');
+  if (attributeExec(record) !== 'noSession' && !keepsRepeating([record])) signs.push('session');
   return signs;
 }
 

@@ -12,7 +12,7 @@ import {
 import { listedCommands } from '../../policy/suggestions/command-suggestion.ts';
 import type { ViolationRecord } from '../../resources/violation.ts';
 import { hasShellName, isMultiCall } from '../../shell/known-programs.ts';
-import { judgeSession } from '../violations/session-verdict.ts';
+import { attributeExec } from '../violations/exec-attribution.ts';
 import type { Monitoring } from './observation.ts';
 
 /**
@@ -134,7 +134,7 @@ function isObstacle(change: RuleChange, known: KnownExec): boolean {
 
 function isSession({ exec }: KnownExec, enteredContainers: ReadonlySet<string>): boolean {
   return (
-    judgeSession(exec, { isEnteredOnlyBySessions: !enteredContainers.has(exec.containerName) }) === 'session'
+    attributeExec(exec, { isEnteredOnlyBySessions: !enteredContainers.has(exec.containerName) }) === 'session'
   );
 }
 

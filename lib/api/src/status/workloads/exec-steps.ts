@@ -13,7 +13,7 @@ import type { ViolationRecord } from '../../resources/violation.ts';
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import { managerOf, type AppliedPolicy, type PolicySelection } from '../../policy/applied-policies.ts';
 import { isCanary, monitorWindowOf, readPolicyBinding } from '../../policy/binding.ts';
-import type { JudgedExec, KnownFile } from './known-file.ts';
+import type { ExecQuery, KnownFile } from './known-file.ts';
 import type { MatcherStep } from '../../policy/matcher.ts';
 import {
   decideRecorded,
@@ -40,7 +40,7 @@ export interface ExplainedStep {
  * some policies, only those are explained in detail. Each of the other policies gets a single line.
  */
 export function* explainSteps(
-  exec: JudgedExec,
+  exec: ExecQuery,
   selection: PolicySelection,
   known: KnownFile,
 ): Generator<ExplainedStep> {
@@ -74,7 +74,7 @@ export function* explainSteps(
 }
 
 function* imageSteps(
-  { image, otherImage }: JudgedExec,
+  { image, otherImage }: ExecQuery,
   { applied }: PolicySelection,
 ): Generator<ExplainedStep> {
   if (image === undefined || otherImage === undefined) return;
@@ -94,7 +94,7 @@ function describeSource(record: ViolationRecord | undefined): string {
   return record === undefined ? '' : `, as violation ${record.id} shows`;
 }
 
-function* bindingSteps(exec: JudgedExec, selection: PolicySelection): Generator<ExplainedStep> {
+function* bindingSteps(exec: ExecQuery, selection: PolicySelection): Generator<ExplainedStep> {
   const { podName, container } = exec;
   if (selection.isExempt) {
     yield {
@@ -245,7 +245,7 @@ function isWorthAStep({ setting, isOfCaller }: MatcherStep, rules: ExecutableRul
 
 function* modeSteps(
   { policy: { spec }, rules }: AppliedPolicy,
-  { labels, nowMs }: JudgedExec,
+  { labels, nowMs }: ExecQuery,
 ): Generator<ExplainedStep> {
   const { ownMode, exceptions } = rules;
   // Show the container's own mode only if no exception sets a mode. An exception's mode overrules the container's mode,

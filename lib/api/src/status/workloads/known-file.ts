@@ -19,7 +19,7 @@ import type { Writable } from '../../base/writable.ts';
  * `command`, only the violations with that value are used. If there is no such violation, the user's value is taken as
  * it is.
  */
-export interface JudgedExec extends FileFacts, EnforcementFacts {
+export interface ExecQuery extends FileFacts, EnforcementFacts {
   readonly podName: string;
   /** If this is set, the violations of all pods of this workload are used, and not only those of the named pod. */
   readonly workload?: { readonly kind: string; readonly name: string } | undefined;
@@ -81,7 +81,7 @@ const OTHER_USES = new Set<string | undefined>(['Library', 'Interpreter', 'Scrip
  * violation comes from another use of the file, such as loading it as a library, only the file's state is taken from
  * that violation.
  */
-export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
+export function findKnownFile(exec: ExecQuery, path: string): KnownFile {
   const { caller, command } = exec;
   const records = findOwnRecords(exec, path).filter(
     ({ fileState, initFile }) =>
@@ -134,7 +134,7 @@ export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
   };
 }
 
-function isOfCall(record: ViolationRecord, { caller, command }: JudgedExec): boolean {
+function isOfCall(record: ViolationRecord, { caller, command }: ExecQuery): boolean {
   if (caller !== undefined && record.caller !== caller) return false;
   if (command === undefined) return true;
   const isEqual = JSON.stringify(record.arguments) === JSON.stringify(command.map(escapeArgument));
@@ -145,7 +145,7 @@ function isOfCall(record: ViolationRecord, { caller, command }: JudgedExec): boo
  * Returns the state of the file, such as whether it has drifted or is on a volume. A recorded violation is the best
  * source. Otherwise the state comes from the pod's volumes, and failing that, from what the user specified.
  */
-function toFileState(exec: JudgedExec, stateRecord: ViolationRecord | undefined): FileFacts {
+function toFileState(exec: ExecQuery, stateRecord: ViolationRecord | undefined): FileFacts {
   const { volume } = exec;
   const assumed = isChanged(exec.fileState) ? 'Changed' : 'Left';
   const initFile = volume?.initMedium === 'disk' ? assumed : undefined;
@@ -180,7 +180,7 @@ function toKnownCall(
 }
 
 /** Returns the violations of one file in the container that the user asks about, the latest first. */
-function findOwnRecords(exec: JudgedExec, path: string): readonly ViolationRecord[] {
+function findOwnRecords(exec: ExecQuery, path: string): readonly ViolationRecord[] {
   const { podName, workload, container, containerId } = exec;
   const paths = new Set([path, path.replace(/^\/run\//, '/var/run/')]);
   const isOfPath = (record: ViolationRecord): boolean =>

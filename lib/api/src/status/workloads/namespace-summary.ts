@@ -9,7 +9,7 @@ import { type PolicyPhase, toUsage } from '../../resources/workload-policy-statu
 import { statusMessage } from '../status-message.ts';
 
 /** The state of a cluster policy in one namespace that it selects. */
-export type NamespaceVerdict = NamespaceViolations & { readonly pods?: number } & (
+export type StateInNamespace = NamespaceViolations & { readonly pods?: number } & (
     | { readonly code: 'Ready' | 'Transitioning' }
     | Pick<NamespaceIssue, 'code' | 'message'>
   );
@@ -18,7 +18,7 @@ export interface SummaryInput {
   readonly generation: number | undefined;
   /** The reason why the cluster policy's spec is invalid, or undefined if it is valid. */
   readonly problem: string | undefined;
-  readonly verdicts: readonly NamespaceVerdict[];
+  readonly verdicts: readonly StateInNamespace[];
   readonly before: ClusterPolicyStatus;
   /** The current time, in RFC 3339 format. */
   readonly now: string;
@@ -72,7 +72,7 @@ export function summarizeNamespaces(input: SummaryInput): ClusterPolicyStatus {
   };
 }
 
-function toIssue(verdict: NamespaceVerdict): NamespaceIssue[] {
+function toIssue(verdict: StateInNamespace): NamespaceIssue[] {
   if (!('message' in verdict)) return [];
   return [{ namespace: verdict.namespace, code: verdict.code, message: statusMessage(verdict.message) }];
 }

@@ -1,6 +1,6 @@
 // Decides which policies protect a workload. An alert fires if a later result shows that the workload has lost
 // protection.
-import type { PodVerdict } from './workload-state.ts';
+import type { StateOfPod } from './workload-state.ts';
 
 export interface Protection {
   /** Whether every pod has the state `protected`. */
@@ -14,7 +14,7 @@ export interface Protection {
  * pod in the state "not confirmed" is skipped, because its node still enforces the rules that it last loaded. The
  * result is undefined as long as every pod has been skipped.
  */
-export function addPodProtection(others: Protection | undefined, pod: PodVerdict): Protection | undefined {
+export function addPodProtection(others: Protection | undefined, pod: StateOfPod): Protection | undefined {
   if (pod.state === 'unknown' || pod.state === 'exempt') return others;
   const enforced = pod.state === 'notEnforceable' ? [] : pod.policies;
   const denyingPolicies = enforced

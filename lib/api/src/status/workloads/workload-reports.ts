@@ -56,7 +56,7 @@ interface Finding extends ViolationRecord {
 }
 
 /** A workload with running pods. */
-export interface JudgedWorkload extends WorkloadReference, ExplainedState {
+export interface RunningWorkload extends WorkloadReference, ExplainedState {
   /** The names of the policies that apply to its pods. */
   readonly policies: ReadonlySet<string>;
   /** The UID of its oldest pod. */
@@ -74,7 +74,7 @@ export function toWorkloadReports(
   {
     policies,
     workloads,
-  }: { readonly policies: readonly ViolatedPolicy[]; readonly workloads: readonly JudgedWorkload[] },
+  }: { readonly policies: readonly ViolatedPolicy[]; readonly workloads: readonly RunningWorkload[] },
   types: readonly WorkloadType[],
 ): WorkloadReport[] {
   const byName = new Map(policies.map((policy) => [policy.name, policy]));
@@ -185,7 +185,7 @@ function toViolationResults(identity: readonly string[], findings: readonly Find
  */
 function toStateResults(
   identity: readonly string[],
-  { state, note, policies }: JudgedWorkload,
+  { state, note, policies }: RunningWorkload,
   unviolated: readonly ViolatedPolicy[],
 ) {
   const result = (outcome: Outcome, policy: string, rule: string, message: string) => ({

@@ -59,7 +59,7 @@ export interface ExplainedState<State = PodState> {
   readonly note: string;
 }
 
-export interface PodVerdict extends ExplainedState {
+export interface StateOfPod extends ExplainedState {
   /** The policies that apply to at least one of the pod's containers. */
   readonly policies: readonly PodPolicy[];
   /**
@@ -81,11 +81,11 @@ export interface PodVerdict extends ExplainedState {
  * node has confirmed every policy.
  * @param named the policy that the pod's label names, if that policy exists
  */
-export function judgePod(
+export function stateOfPod(
   pod: PodFacts,
   named: WorkloadPolicy | undefined,
   others: NamespacePolicies,
-): PodVerdict {
+): StateOfPod {
   const subjectOf = (container: string) => {
     const image = pod.images?.find(([name]) => name === container)?.[1];
     return { ...pod, container, image };
@@ -106,11 +106,11 @@ export function judgePod(
   );
   const enforcement = { ...pod, subjects };
 
-  function toVerdict(state: PodState, note = ''): PodVerdict {
+  function toVerdict(state: PodState, note = ''): StateOfPod {
     const shell = state === 'unknown' || state === 'notEnforceable' ? 'unknown' : access;
     return { state, note, policies, mode, shell };
   }
-  function toProblemVerdict({ kind, note }: EnforcementProblem): PodVerdict {
+  function toProblemVerdict({ kind, note }: EnforcementProblem): StateOfPod {
     return {
       ...toVerdict(kind === 'notConfirmed' ? 'unknown' : 'notEnforceable', note),
       enforcementProblem: kind,
@@ -121,7 +121,7 @@ export function judgePod(
    * that no longer applies to the pod, and the result then reports that problem instead. A protected pod needs no such
    * check, because a leftover policy cannot make it less protected.
    */
-  function toUnprotectedVerdict(state: PodState, note = ''): PodVerdict {
+  function toUnprotectedVerdict(state: PodState, note = ''): StateOfPod {
     const former = findFormerProblem(enforcement);
     return former === undefined ? toVerdict(state, note) : toProblemVerdict(former);
   }
@@ -151,7 +151,7 @@ interface JudgedContainer {
   readonly enforced: readonly AppliedPolicy[];
 }
 
-function podModeOf(containers: readonly JudgedContainer[]): PodVerdict['mode'] {
+function podModeOf(containers: readonly JudgedContainer[]): StateOfPod['mode'] {
   const modes = containers
     .filter(({ enforced }) => enforced.length > 0)
     .map(({ enforced }) => (enforced.some(({ mode }) => mode === 'protect') ? 'protect' : 'monitor'));

@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { API_VERSION, MODE_LABEL, POLICY_LABEL } from '../../resources/api-names.ts';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '../../resources/workload-policy.ts';
 import { rolloutOf } from '../nodes/confirmation.ts';
-import { nodeStatus, nodeVerdict, type NodeFacts } from '../nodes/node-status.ts';
-import { judgePod } from './workload-state.ts';
-import type { JudgedExec } from './known-file.ts';
+import { nodeStatus, decideState, type NodeFacts } from '../nodes/node-status.ts';
+import { stateOfPod } from './workload-state.ts';
+import type { ExecQuery } from './known-file.ts';
 import { followLink } from '../../policy/links.ts';
-import { describeVerdict, judgeExec } from './exec-verdict.ts';
+import { describeAnswer, decideExec } from './exec-decision.ts';
 
 const READY = { phase: 'Ready', observedGeneration: 2 };
 const LABELS = new Map([[POLICY_LABEL, 'web']]);
@@ -44,7 +44,7 @@ function seen(...records: readonly (readonly [string, object?])[]) {
 
 /** A policy with the status that the controller writes for a node. */
 function reported(facts: NodeFacts): WorkloadPolicy {
-  const verdict = nodeVerdict({ mode: 'protect', digest: 'new', denies: true, isNew: false }, facts);
+  const verdict = decideState({ mode: 'protect', digest: 'new', denies: true, isNew: false }, facts);
   const { nodesWithIssues, ...status } = nodeStatus([{ nodeName: NODE.name, ...verdict }], undefined, TIME);
   return policy({}, { ...status, nodesWithIssues: Object.fromEntries(nodesWithIssues) });
 }
@@ -54,10 +54,10 @@ function onNode(override: string, loaded: object = {}): WorkloadPolicy {
   return reported({ kind: 'reported', node: { attached: true, override }, policy: facts });
 }
 
-type Case = Partial<JudgedExec> & { readonly policy?: WorkloadPolicy };
+type Case = Partial<ExecQuery> & { readonly policy?: WorkloadPolicy };
 
 const judge = ({ policy: named = policy(), ...exec }: Case) =>
-  judgeExec({
+  decideExec({
     podName: 'web-0',
     labels: LABELS,
     node: NODE,
@@ -69,7 +69,7 @@ const judge = ({ policy: named = policy(), ...exec }: Case) =>
   });
 
 const stateOf = ({ policy: named = policy(), ...facts }: Case) =>
-  judgePod(
+  stateOfPod(
     {
       labels: LABELS,
       containers: ['app'],
@@ -197,7 +197,7 @@ describe('the node', () => {
 
   it('puts the verdict of the policy beside "not confirmed"', () => {
     const node = { ...NODE, hasReadyAgent: false };
-    expect(['/usr/bin/ps', '/app'].map((path) => describeVerdict(judge({ node, path })))).toEqual([
+    expect(['/usr/bin/ps', '/app'].map((path) => describeAnswer(judge({ node, path })))).toEqual([
       'Not confirmed: no agent is ready on the node. By the policies, /usr/bin/ps is denied.',
       'Not confirmed: no agent is ready on the node. By the policies, /app is allowed.',
     ]);
@@ -217,7 +217,7 @@ describe('the node', () => {
     ['withoutPolicy', { node: { ...NODE, hasReadyAgent: false } }],
   ])('makes a pod without a policy %s (%#)', (state, facts) => {
     const pod = { labels: new Map(), containers: ['app'], isProductPod: false, problem: undefined, nowMs: 0 };
-    expect(judgePod({ ...pod, node: NODE, ...facts }, undefined, {}).state).toBe(state);
+    expect(stateOfPod({ ...pod, node: NODE, ...facts }, undefined, {}).state).toBe(state);
   });
 
   it('does not count the policies of a restarting agent as failed', () => {
@@ -239,7 +239,7 @@ describe('the file', () => {
   it('states what it assumes, and does not take a change for present after a restart', () => {
     const changed = policy(image, seen(['/app', { fileState: 'Modified', containerId: 'a1' }]));
     expect(judge({ policy: changed, path: '/app', containerId: 'containerd://a1' }).answer).toBe('denied');
-    expect(describeVerdict(judge({ policy: changed, path: '/app', containerId: 'containerd://b2' }))).toBe(
+    expect(describeAnswer(judge({ policy: changed, path: '/app', containerId: 'containerd://b2' }))).toBe(
       'Runs: /app is allowed, if it is an unchanged file of the image.',
     );
   });
@@ -266,7 +266,7 @@ describe('links', () => {
 
   it('follows one to the allow-list, and says that it assumes so', () => {
     const debian = policy(rules({ allowed: ['/usr/bin/dash'] }));
-    expect(describeVerdict(judge({ policy: debian, path: '/bin/sh' }))).toBe(
+    expect(describeAnswer(judge({ policy: debian, path: '/bin/sh' }))).toBe(
       'Runs: /usr/bin/dash is allowed, if /bin/sh is a link to it.',
     );
   });
@@ -330,6 +330,6 @@ describe('a denied file on a volume that init containers fill', () => {
       workload: { kind: 'StatefulSet', name: 'web' },
       volume: { isReadOnly: false, initMedium, initStartedMs: Date.parse(TIME) + laterMs },
     });
-    expect(describeVerdict(verdict)).toMatch(answer);
+    expect(describeAnswer(verdict)).toMatch(answer);
   });
 });

@@ -16,7 +16,7 @@ import {
 } from '../nodes/confirmation.ts';
 import { selectAmong, type AppliedPolicy, type PolicySelection } from '../../policy/applied-policies.ts';
 import { explainSteps, type ExplainedStep } from './exec-steps.ts';
-import { findKnownFile, type JudgedExec, type KnownFile } from './known-file.ts';
+import { findKnownFile, type ExecQuery, type KnownFile } from './known-file.ts';
 import { followLink, type Link, recordsOf } from '../../policy/links.ts';
 import {
   toCallFacts,
@@ -29,7 +29,7 @@ import { subjectOf, type ExceptionSubject } from '../../policy/exceptions/except
 import type { JointDecision } from '../../policy/matcher.ts';
 import type { Writable } from '../../base/writable.ts';
 
-export interface ExecVerdict {
+export interface ExecDecision {
   /** What the node's kernel would do with the exec, or `notConfirmed` if that is not known. */
   readonly answer: 'runs' | 'denied' | 'notConfirmed';
   /** What the current policies say about the exec, whether or not the node enforces them. */
@@ -84,7 +84,7 @@ export interface ExecVerdict {
  * Decides whether an exec would run in a pod. It considers the policies, whether the node has confirmed them, an
  * `agent override` on the node, and what violations show about the file.
  */
-export function judgeExec(exec: JudgedExec): ExecVerdict {
+export function decideExec(exec: ExecQuery): ExecDecision {
   const subject = toSubject(exec);
   const selection = selectAmong(subject, exec.policies);
   const { applied } = selection;
@@ -139,7 +139,7 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
  * Returns the exec with its workload and image filled in. If the pod has been deleted, the workload and the image are
  * taken from one of the pod's violations.
  */
-function toSubject(exec: JudgedExec) {
+function toSubject(exec: ExecQuery) {
   const record = exec.policies
     .flatMap(recordsOf)
     .find(({ podName, containerName }) => podName === exec.podName && containerName === exec.container);
@@ -153,7 +153,7 @@ function toSubject(exec: JudgedExec) {
 type NodeEffect = 'enforces' | 'onlyReports' | 'checksNothing';
 
 function nodeEffectOf(
-  { unchecked }: JudgedExec,
+  { unchecked }: ExecQuery,
   enforcementProblem: EnforcementProblem | undefined,
 ): NodeEffect {
   if (
@@ -166,18 +166,18 @@ function nodeEffectOf(
 }
 
 function toAnswer(
-  byPolicy: ExecVerdict['byPolicy'],
+  byPolicy: ExecDecision['byPolicy'],
   nodeEffect: NodeEffect,
   enforcementProblem: EnforcementProblem | undefined,
-): ExecVerdict['answer'] {
+): ExecDecision['answer'] {
   if (nodeEffect !== 'enforces') return 'runs';
   return enforcementProblem === undefined ? byPolicy : 'notConfirmed';
 }
 
 function outcomeOfViolation(
-  byPolicy: ExecVerdict['byPolicy'],
+  byPolicy: ExecDecision['byPolicy'],
   nodeEffect: NodeEffect,
-): ExecVerdict['outcome'] {
+): ExecDecision['outcome'] {
   if (nodeEffect === 'checksNothing') return 'unenforced';
   return byPolicy === 'denied' && nodeEffect === 'enforces' ? 'denied' : 'reported';
 }
@@ -204,13 +204,13 @@ const OUTCOME_WORDS = {
   denied: 'does not start, and is reported as a violation',
   reported: 'is only reported as a violation',
   unenforced: 'is not checked',
-} as const satisfies Record<ExecVerdict['outcome'], string>;
+} as const satisfies Record<ExecDecision['outcome'], string>;
 
 /**
  * Returns the sentence that tells the user whether an exec would run: "Runs", "Denied" or "Not confirmed", followed by
  * the reason. The sentence contains paths that a tenant chose, so escape it before you print it.
  */
-export function describeVerdict(verdict: ExecVerdict): string {
+export function describeAnswer(verdict: ExecDecision): string {
   const { answer, note, outcome, assumptions, resolvedPath, basis } = verdict;
   const condition = assumptions.length === 0 ? '' : `, if ${assumptions.join(', and if ')}`;
   const claim = (words: string) => `${resolvedPath} ${words}${condition}.`;
@@ -274,7 +274,7 @@ function findListedTarget({ possible }: Link, applied: readonly AppliedPolicy[])
 }
 
 function findLinkAssumption(
-  { path }: JudgedExec,
+  { path }: ExecQuery,
   { possible }: Link,
   file: RecordedExec,
   applied: readonly AppliedPolicy[],
@@ -295,7 +295,7 @@ function findLinkAssumption(
  */
 function findFileAssumption(
   { file, stateRecord }: KnownFile,
-  { volume }: JudgedExec,
+  { volume }: ExecQuery,
   applied: readonly AppliedPolicy[],
 ): string | undefined {
   const dependsOn = (other: FileFacts) =>
@@ -324,7 +324,7 @@ function findFileAssumption(
  */
 function describeLaterInitRun(
   { file, stateRecord }: KnownFile,
-  { volume, podName }: JudgedExec,
+  { volume, podName }: ExecQuery,
   applied: readonly AppliedPolicy[],
 ): string | undefined {
   if (volume?.initMedium !== 'disk' || stateRecord?.podName !== podName) return undefined;

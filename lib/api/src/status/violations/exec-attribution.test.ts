@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { judgeSession, type SessionVerdict } from './session-verdict.ts';
+import { attributeExec, type ExecAttribution } from './exec-attribution.ts';
 
 const matchedUsers = ['alice'];
 
-it.each<[Parameters<typeof judgeSession>[0], SessionVerdict, SessionVerdict]>([
+it.each<[Parameters<typeof attributeExec>[0], ExecAttribution, ExecAttribution]>([
   [{ origin: 'entrypoint' }, 'noSession', 'noSession'],
   [{ origin: 'snapshot' }, 'noSession', 'noSession'],
   [{ origin: 'exec' }, 'uncertain', 'session'],
@@ -12,6 +12,6 @@ it.each<[Parameters<typeof judgeSession>[0], SessionVerdict, SessionVerdict]>([
   [{ origin: 'entrypoint', matchedUsers, occurrences: 3 }, 'session', 'session'],
   [{ origin: 'entrypoint', matchedUsers, occurrences: 4 }, 'uncertain', 'uncertain'],
 ])('%j is %s, and %s in a container without probes and hooks', (exec, verdict, withoutProbes) => {
-  expect(judgeSession(exec)).toBe(verdict);
-  expect(judgeSession(exec, { isEnteredOnlyBySessions: true })).toBe(withoutProbes);
+  expect(attributeExec(exec)).toBe(verdict);
+  expect(attributeExec(exec, { isEnteredOnlyBySessions: true })).toBe(withoutProbes);
 });

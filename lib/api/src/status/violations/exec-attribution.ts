@@ -15,7 +15,7 @@ const MAX_SESSION_OCCURRENCES = 3;
  */
 const PERSISTENT_REPEATS = 9;
 
-export type SessionVerdict = 'session' | 'noSession' | 'uncertain';
+export type ExecAttribution = 'session' | 'noSession' | 'uncertain';
 type SessionFacts = Partial<Pick<ViolationRecord, 'origin' | 'matchedUsers' | 'occurrences' | 'podName'>>;
 
 /**
@@ -25,10 +25,10 @@ type SessionFacts = Partial<Pick<ViolationRecord, 'origin' | 'matchedUsers' | 'o
  * @param container facts from the pod's spec, if that is available. `isEnteredOnlyBySessions` means that the container
  * has no exec probe and no exec hook, and shares no processes with another container.
  */
-export function judgeSession(
+export function attributeExec(
   { origin, matchedUsers = [], occurrences = 1 }: SessionFacts,
   container = { isEnteredOnlyBySessions: false },
-): SessionVerdict {
+): ExecAttribution {
   if (origin === 'exec' && container.isEnteredOnlyBySessions) return 'session';
   if (matchedUsers.length > 0) return occurrences <= MAX_SESSION_OCCURRENCES ? 'session' : 'uncertain';
   return origin === 'exec' ? 'uncertain' : 'noSession';
@@ -40,7 +40,7 @@ export function judgeSession(
  * because a probe whose arguments vary has many records in one pod.
  */
 export function keepsRepeating(records: readonly SessionFacts[]): boolean {
-  const uncertain = records.filter((record) => judgeSession(record) === 'uncertain');
+  const uncertain = records.filter((record) => attributeExec(record) === 'uncertain');
   const total = uncertain.reduce((sum, { occurrences = 1 }) => sum + occurrences, 0);
   const pods = new Set(uncertain.map(({ podName }) => podName));
   return total - pods.size >= PERSISTENT_REPEATS;

@@ -20,7 +20,7 @@ import {
   toBytes,
 } from './symbols.ts';
 
-export interface WideWord {
+export interface QuotableWord {
   readonly kind: 'word';
   /** The word without its quotes, as the program receives it: a sequence of fixed bytes and placeholders. */
   readonly items: readonly (number | WidePlaceholder)[];
@@ -128,7 +128,7 @@ function unquote(quoting: Quoting, symbol: number): Unquoted | undefined {
  * Parses a word of an allowed shell command that contains `{}{}`, such as `--name={}{}`. If the word is invalid, the
  * result is a string that says why, such as "has a backslash before a placeholder".
  */
-export function parseWideWord(written: string): WideWord | string {
+export function parseQuotable(written: string): QuotableWord | string {
   const items: (number | WidePlaceholder)[] = [];
   let quoting: Quoting = QUOTING.none;
   let rest = written;
@@ -160,7 +160,7 @@ export function parseWideWord(written: string): WideWord | string {
 }
 
 /** Returns the fixed text before the word's first placeholder. */
-export function startOf({ items }: WideWord): string {
+export function startOf({ items }: QuotableWord): string {
   const start: number[] = [];
   for (const item of items) {
     if (typeof item !== 'number') break;
@@ -190,7 +190,7 @@ function quotingAt(place: number): Quoting {
  * Continues matching a word that contains `{}{}` by one input symbol. Returns all states that the match can then be in,
  * each packed into a number by {@link toPlace}. An empty result means that the word does not match.
  */
-export function advanceInWord(word: WideWord, place: number, symbol: number): number[] {
+export function advanceInWord(word: QuotableWord, place: number, symbol: number): number[] {
   const step = unquote(quotingAt(place), symbol);
   if (step === undefined) return [];
   const { item, phase } = progressAt(place);
@@ -207,7 +207,7 @@ export function advanceInWord(word: WideWord, place: number, symbol: number): nu
  * Continues matching a word by one symbol of its value, after quotes have been removed. There can be several results,
  * because a symbol may either continue a placeholder's value or match the fixed text after the placeholder.
  */
-function gain({ items }: WideWord, from: Progress, symbol: number): Progress[] {
+function gain({ items }: QuotableWord, from: Progress, symbol: number): Progress[] {
   const { item, phase } = from;
   const first = items[0];
   if (phase === PHASE.onlyQuotes && typeof first === 'object' && NOT_AT_WORD_START.includes(symbol))
@@ -228,7 +228,7 @@ function gain({ items }: WideWord, from: Progress, symbol: number): Progress[] {
  * Returns the indexes of the fixed bytes and placeholders in `items` that could match next. There are several if a
  * placeholder may be empty, because it can then be skipped. The index `items.length` means that the word may end.
  */
-function listNextItems(items: WideWord['items'], { item, phase }: Progress): number[] {
+function listNextItems(items: QuotableWord['items'], { item, phase }: Progress): number[] {
   if (phase === PHASE.sign || phase === PHASE.point) return [];
   const next = [item];
   for (let at = item; mayBeEmpty(items[at]); at++) next.push(at + 1);
@@ -244,7 +244,7 @@ function mayBeEmpty(item: number | WidePlaceholder | undefined): boolean {
  * written with quotes, as in `''`. Without quotes, the shell would drop the argument, and the next argument would take
  * its position.
  */
-export function canEndWord({ items }: WideWord, place: number): boolean {
+export function canEndWord({ items }: QuotableWord, place: number): boolean {
   if (place === 0 || quotingAt(place) !== QUOTING.none) return false;
   return listNextItems(items, progressAt(place)).includes(items.length);
 }
@@ -253,7 +253,7 @@ export function canEndWord({ items }: WideWord, place: number): boolean {
  * Returns the input symbols that the lookup table must distinguish at this point in a word with `{}{}`. They are the
  * quote characters, the fixed bytes that may come next, and whatever an adjacent placeholder matches.
  */
-export function listSymbolsInWord(word: WideWord, place: number): number[] {
+export function listSymbolsInWord(word: QuotableWord, place: number): number[] {
   const { items } = word;
   const quoting = quotingAt(place);
   const progress = progressAt(place);

@@ -8,9 +8,9 @@ import type { ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-p
 import { digestWithRoles, type ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
 import type { StatusInput } from '@runtime-enforcer/api/status/merge-status';
 import {
-  type NamedVerdict,
-  type NodeVerdict,
-  nodeVerdict,
+  type NodeAndState,
+  type StateOnNode,
+  decideState,
   type PolicyFacts,
   UNREACHABLE,
   withUnreachableCause,
@@ -25,21 +25,21 @@ import { type KnownPolicy, statusOf } from '../known-policy.ts';
 import type { IndexedPod } from '../pods/pod-index.ts';
 import type { StatusContext } from '../writing/status-writer.ts';
 
-const ROLES_UNCONFIRMED: NodeVerdict = {
+const ROLES_UNCONFIRMED: StateOnNode = {
   code: 'Transitioning',
   reason: 'AgentTooOld',
   message: 'the agent is too old to confirm a change of binding; upgrade or restart it',
 };
-const OWNERS_UNKNOWN: NodeVerdict = {
+const OWNERS_UNKNOWN: StateOnNode = {
   code: 'Transitioning',
   reason: 'AgentTooOld',
   message: 'the agent is too old to apply an exception for this kind of workload; upgrade the agent',
 };
 
-type WantedPolicy = Parameters<typeof nodeVerdict>[0];
+type WantedPolicy = Parameters<typeof decideState>[0];
 
 /** A policy whose state on the nodes is to be worked out. */
-export interface JudgedPolicy {
+export interface PolicyToCheck {
   readonly key: string;
   readonly known: KnownPolicy;
   readonly roles: readonly ImplicitRole[];
@@ -54,14 +54,14 @@ interface PolicyUse {
 }
 
 /** Returns the state of a policy on every node that has an agent or runs pods of the policy. */
-export function judgeNodes(
+export function stateOnNodes(
   context: StatusContext,
-  policy: JudgedPolicy,
+  policy: PolicyToCheck,
   { pods, podNodes, before }: PolicyUse,
 ): Pick<StatusInput, 'verdicts' | 'readyNodes' | 'weaknesses' | 'excluded'> {
   const { reading } = policy.known;
   const { fleet } = context;
-  const verdicts: NamedVerdict[] = [];
+  const verdicts: NodeAndState[] = [];
   const weaknesses = new Map<string, string>();
   const { byName, healthy, others } = fleet.nodes();
   if (!reading.ok) {
@@ -69,7 +69,7 @@ export function judgeNodes(
     const verdict = { code: 'Failed', message: reading.problem } as const;
     return { verdicts: Array.from(nodeNames, (nodeName) => ({ nodeName, ...verdict })), weaknesses };
   }
-  const judge = new NodeJudge(context, policy, reading.spec, () => before);
+  const judge = new NodeChecker(context, policy, reading.spec, () => before);
   const stateOn = context.policyReports.of(policy.key);
 
   let readyNodes = 0;
@@ -89,13 +89,13 @@ export function judgeNodes(
     readyNodes++;
   }
 
-  const verdictOn = (nodeName: string, agent: AgentStream | undefined): NamedVerdict => {
+  const verdictOn = (nodeName: string, agent: AgentStream | undefined): NodeAndState => {
     if (agent?.isReporting() === true || !context.exclusions.isUnreachable(nodeName))
       return { nodeName, ...judge.verdictOn(nodeName, agent) };
     const isLost = pods.every((pod) => pod.nodeName !== nodeName || pod.isDeleting);
     return { nodeName, ...(isLost ? UNREACHABLE : withUnreachableCause(judge.verdictOn(nodeName, agent))) };
   };
-  const passing: NamedVerdict[] = [];
+  const passing: NodeAndState[] = [];
   for (const { nodeName, agent } of others) {
     const verdict = verdictOn(nodeName, agent);
     const isUnconcerned =
@@ -124,10 +124,10 @@ export function judgeNodes(
 }
 
 /** Returns the state of a policy on one node. */
-export function judgeNode(context: StatusContext, policy: JudgedPolicy, nodeName: string): NodeVerdict {
+export function stateOnNode(context: StatusContext, policy: PolicyToCheck, nodeName: string): StateOnNode {
   const { reading, object } = policy.known;
   if (!reading.ok) return { code: 'Failed', message: reading.problem };
-  const judge = new NodeJudge(context, policy, reading.spec, () => statusOf(object));
+  const judge = new NodeChecker(context, policy, reading.spec, () => statusOf(object));
   return judge.verdictOn(nodeName, context.fleet.nodes().byName.get(nodeName));
 }
 
@@ -135,10 +135,10 @@ export function judgeNode(context: StatusContext, policy: JudgedPolicy, nodeName
  * Returns whether some ready agent has yet to load the current version of the policy. Nodes without a ready agent are
  * ignored, because they may take minutes.
  */
-export function isBeingLoaded(context: StatusContext, policy: JudgedPolicy): boolean {
+export function isBeingLoaded(context: StatusContext, policy: PolicyToCheck): boolean {
   const { reading, object } = policy.known;
   if (!reading.ok) return false;
-  const judge = new NodeJudge(context, policy, reading.spec, () => statusOf(object));
+  const judge = new NodeChecker(context, policy, reading.spec, () => statusOf(object));
   for (const [nodeName, agent] of context.fleet.nodes().byName) {
     if (agent?.isReady() === true && judge.verdictOn(nodeName, agent).code === 'Transitioning') return true;
   }
@@ -146,7 +146,7 @@ export function isBeingLoaded(context: StatusContext, policy: JudgedPolicy): boo
 }
 
 /** Works out the state of one policy on node after node, and computes only once what is the same for all nodes. */
-class NodeJudge {
+class NodeChecker {
   readonly #fleet: AgentFleet;
   readonly #stateOn: ReturnType<StatusContext['policyReports']['of']>;
   readonly #roles: readonly ImplicitRole[];
@@ -167,7 +167,7 @@ class NodeJudge {
 
   constructor(
     context: StatusContext,
-    policy: JudgedPolicy,
+    policy: PolicyToCheck,
     spec: WorkloadPolicySpec,
     storedStatus: () => WorkloadPolicyStatus,
   ) {
@@ -189,7 +189,7 @@ class NodeJudge {
       spec.exceptions?.some(({ workload }) => workload && isKnownOnlyByOwners(workload)) === true;
   }
 
-  verdictOn(nodeName: string, agent: AgentStream | undefined): NodeVerdict {
+  verdictOn(nodeName: string, agent: AgentStream | undefined): StateOnNode {
     const node = agent?.isReporting() === true ? agent.node : undefined;
     if (agent === undefined || node === undefined) return this.#unconfirmed(nodeName);
     // A node whose agent is not ready is normally reported as not confirmed. But the agent may have reported that the
@@ -203,11 +203,11 @@ class NodeJudge {
         ? ({ kind: 'reported', node } as const)
         : ({ kind: 'reported', node, policy } as const);
     if (confirmsRoles(node) || policy?.digest === '') {
-      const verdict = nodeVerdict(this.#wanted, facts);
+      const verdict = decideState(this.#wanted, facts);
       const lacksOwners = this.#needsOwners && node.features?.includes(OWNERS_FEATURE) !== true;
       return lacksOwners && verdict.code === 'Ready' ? OWNERS_UNKNOWN : verdict;
     }
-    const verdict = nodeVerdict(this.#wantedWithoutRoles, facts);
+    const verdict = decideState(this.#wantedWithoutRoles, facts);
     this.#rolesChangedMs ??= findRolesChange(this.#storedStatus(), this.#roles);
     // An agent of an earlier release does not report whether it applies the policy as the namespace's default or to all
     // pods. If that has changed since the agent started, the controller cannot know that the agent follows the change.
@@ -220,7 +220,7 @@ class NodeJudge {
     return !attached || override === 'off' || (override === 'monitor' && this.#denies);
   }
 
-  #unconfirmed(nodeName: string): NodeVerdict {
+  #unconfirmed(nodeName: string): StateOnNode {
     const { nodesWithIssues, nodesTransitioning } = this.#storedStatus();
     const stored =
       nodesWithIssues.get(nodeName) ?? nodesTransitioning.find((each) => each.nodeName === nodeName);
@@ -228,7 +228,7 @@ class NodeJudge {
     // otherwise list the node as `Transitioning` again, for another `AGENT_GRACE_MS`.
     const isOverdue = this.#fleet.isOverdue(nodeName) || stored?.code === 'Missing';
     const why = this.#fleet.notReadyReason(nodeName, stored?.message);
-    return nodeVerdict(this.#wanted, { kind: 'unconfirmed', why, isOverdue });
+    return decideState(this.#wanted, { kind: 'unconfirmed', why, isOverdue });
   }
 }
 
