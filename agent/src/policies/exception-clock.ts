@@ -64,7 +64,7 @@ export class ExceptionClock {
       this.#parts.followClock();
     } catch (err) {
       this.#parts.countFailure('policy_word');
-      this.#parts.log.error({ err }, 'failed to adjust the openings to the clock; will retry');
+      this.#parts.log.error({ err }, 'failed to update when temporary monitor mode ends; will retry');
     }
     const nowMs = Date.now();
     let delayMs = CLOCK_CHECK_MS;
