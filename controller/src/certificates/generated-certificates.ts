@@ -195,7 +195,8 @@ function isSame(one: SecretFields, other: SecretFields): boolean {
 const KINDS = ['mutating', 'validating'] as const;
 
 /**
- * Sets the `caBundle` of every webhook in the Helm release's webhook configurations.
+ * Sets the `caBundle` of every webhook in the Helm release's webhook configurations. Helm 4 refuses to overwrite a
+ * field that another program has written, so an upgrade to another certificate mode needs `--force-conflicts`.
  * @param authority the trusted CA certificates, in PEM format
  * @throws ApiError, ConnectionError or ContendedError
  */

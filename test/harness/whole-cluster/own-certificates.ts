@@ -3,7 +3,7 @@ import { CLUSTER_DOMAIN } from './node-files.ts';
 import { NAMESPACE, RELEASE } from './installation.ts';
 
 const VALID_FOR_MS = 86_400_000;
-/** The DNS names from docs/operate/install.md. */
+/** The DNS names from the chart's README. */
 const DNS_NAMES = {
   agent: `${RELEASE}-agent`,
   controller: `${RELEASE}-controller`,

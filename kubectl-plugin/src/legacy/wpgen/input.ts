@@ -13,6 +13,7 @@ import { PluginError } from '../../base/plugin-error.ts';
 
 const KINDS = ['Deployment', 'ReplicaSet', 'DaemonSet', 'StatefulSet', 'Job', 'CronJob'];
 
+/** Returns where wpgen reads images. Unlike Kubewarden's wpgen, it cannot read from containerd or Singularity. */
 export function imageOptionsOf(options: CommandOptions): ImageOptions {
   return parseImageOptions(options, {
     sources: ['file', 'docker', 'podman', 'registry'],
