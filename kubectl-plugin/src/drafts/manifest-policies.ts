@@ -104,8 +104,8 @@ function selectInNamespace(
     return keys.every((key) => (key === NAMESPACE_NAME_LABEL ? name !== '' : labels !== undefined));
   };
   const decidable = cluster.filter(isDecidable);
-  // Without a cluster, the chart value `admission.exemptNamespaces` is unknown. So `check` can apply a cluster policy to
-  // a namespace that the value leaves out, and report denials that would never happen.
+  // Without a cluster, the chart value `admission.exemptNamespaces` is unknown. So `check` can apply a cluster policy
+  // to a namespace that the value leaves out, and report denials that would never happen.
   const [selected] = selectClusterPolicies(decidable, { name, labels: labels ?? new Map() }, []);
   const source = cluster.find((each) => each === selected);
   const policies = namespaced.filter(({ namespace }) => mayShareNamespace(namespace, name));
