@@ -70,6 +70,10 @@ const QUOTING_BYTES: Readonly<Record<Quoting, readonly number[]>> = {
   [QUOTING.doubleEscaped]: [],
 };
 const ALL_CLASSES = Object.values(BYTE_CLASS).map((byteClass) => CLASS_SYMBOL_BASE + byteClass);
+/**
+ * The classes of bytes that `{}{}` matches without quotes. Some quoting functions, such as Perl's `String::ShellQuote`
+ * and `printf %q`, leave a few of the characters `! ^ ] { } # ~` unquoted, so such a value does not match.
+ */
 const UNQUOTED_CLASSES = [CLASS_SYMBOL_BASE + BYTE_CLASS.plain, CLASS_SYMBOL_BASE + BYTE_CLASS.nonAscii];
 /**
  * The input symbols that the lookup table must distinguish while it matches `{}{}`, for each kind of quoting. They are
