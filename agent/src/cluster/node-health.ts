@@ -19,6 +19,9 @@ const NOT_ATTACHED = 'the program is not attached: enforcement was removed from 
 /**
  * Creates the checks behind the liveness and readiness probes. If the eBPF program is attached but the kernel does not
  * call it, only the readiness probe fails. A failed liveness probe would restart the agent, which would not help.
+ *
+ * The liveness probe fails if the program was detached, so that the restarted agent attaches it again. On a slow node,
+ * raise the probe's timeout and not its `failureThreshold`, which would delay that repair.
  */
 export function createNodeHealth(): HealthChecks & { readonly subjects: HealthSubjects } {
   const subjects: HealthSubjects = {};

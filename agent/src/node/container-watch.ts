@@ -464,7 +464,8 @@ export class ContainerWatch {
   /**
    * Registers the agent with the runtime again, if two periodic checks in a row could not find the name of a container.
    * After a registration, the runtime sends the list of all its containers. This is the last resort, because while any
-   * container is stopping, a registration blocks the start of all pods on the node.
+   * container is stopping, a registration blocks the start of all pods on the node. If this keeps happening, the
+   * node's `/var/log/containers`, where the agent reads the names, may not be mounted into the agent's pod.
    */
   async #registerIfNeeded(unidentified: readonly PodCgroup[]): Promise<void> {
     const containerIds = unidentified.map(({ containerId }) => containerId);

@@ -1,5 +1,6 @@
 // Finds the pods whose environment variables are so large that the runtime cannot send its list of containers. The list
-// would exceed the size limit of an NRI message, so such pods keep the agent from connecting.
+// would exceed the size limit of an NRI message, so such pods keep the agent from connecting. On a node with fewer than
+// four pods, they can also crash containerd 2.1 when the agent tries to connect.
 
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LargePod } from '../base/metrics.ts';

@@ -42,6 +42,9 @@ import { TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
 /**
  * How long the agent waits, after connecting, for the last part of Synchronize. That can take long, because a runtime
  * registers one plugin at a time and first waits for the requests that it is processing.
+ *
+ * If the wait keeps timing out, containerd may be deadlocked. Version 2.1 can deadlock if the agent connects while
+ * `crictl rmp` removes a pod that still has containers. The kubelet never causes that, because it removes them first.
  */
 const HANDSHAKE_TIMEOUT_MS = 30_000;
 

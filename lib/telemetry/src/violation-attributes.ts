@@ -1,3 +1,32 @@
+// Builds attributes of the exported log records. Users map the attributes to the Elastic Common Schema (ECS) or to the
+// Open Cybersecurity Schema Framework (OCSF) in their own pipelines, as follows:
+//
+//   Attribute             ECS                                OCSF
+//   proc.exepath          process.executable                 process.file.path
+//   process.pid           process.pid                        process.pid
+//   process.parent.name   process.parent.name                actor.process.name
+//   caller, if a path     process.parent.executable          actor.process.file.path
+//   process.command_args  process.args                       process.cmd_line, joined
+//   user.id, a string     user.id                            process.user.uid
+//   policy.name           rule.name                          policy.name
+//   node.name             host.name                          device.hostname
+//   container.name        container.name                     process.container.name
+//   container.id          container.id                       process.container.uid
+//   container.image.name  container.image.name               process.container.image.name
+//   k8s.namespace.name    orchestrator.namespace             unmapped
+//   k8s.pod.name          orchestrator.resource.name         unmapped
+//   k8s.pod.uid           orchestrator.resource.id           process.container.pod_uuid
+//   workload.kind         orchestrator.resource.parent.type  unmapped
+//   workload.name         labels                             unmapped
+//   denied: true          event.type: denied                 action_id: 2, disposition_id: 2
+//   denied: false         event.type: allowed                action_id: 3, disposition_id: 15
+//   reason                event.reason                       status_detail
+//   count                 labels                             count
+//   log.record.uid        event.id                           metadata.uid
+//
+// ECS also needs the event categories `process` and `intrusion_detection`. OCSF also needs `class_uid: 1007`,
+// `activity_id: 1` and the profile `security_control`.
+
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { Violation } from '@runtime-enforcer/api/resources/violation';
 import { OWNER_KINDS } from '@runtime-enforcer/api/resources/workload';
