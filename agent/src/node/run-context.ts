@@ -44,6 +44,9 @@ export async function startStatusSocket(
 /**
  * Starts the metrics endpoint if an address is set, with TLS if there are certificates. Rejects with a CommandError if
  * it cannot listen.
+ *
+ * The endpoint does not ask the API server whether a client may read the metrics. A compromised agent could use the
+ * permission for such requests to find out which accounts are privileged.
  */
 export async function startMetricsEndpoint(
   { options, log, metrics, stops }: RunContext,
