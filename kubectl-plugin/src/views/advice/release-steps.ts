@@ -156,7 +156,7 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
       text: `The denials of ${operand} began right after a release. An attack can look the same, so first confirm with its team that the new version starts a shell. If the team cannot confirm that, treat the denials as an attack (see the manual: docs/guides/respond-to-a-denial.md). Otherwise take these steps in order.`,
     },
     {
-      text: `1. Switch the workload to monitor mode for ${OPENING_TIME}, and then record its shell commands (${RECORDING_COST}). In that time, this policy denies nothing in the workload, and its violations do not raise critical alerts:`,
+      text: `1. Switch the workload to monitor mode for ${OPENING_TIME}, and then record its shell commands (${RECORDING_COST}). In that time, this policy denies nothing in the workload:`,
       commands: [
         `${monitorFor(OPENING_TIME)} --reason ${shellWord('new release')} --wait`,
         recordingCommand(policy, workload, OPENING_TIME),
