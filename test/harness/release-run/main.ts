@@ -10,7 +10,7 @@ import { CheckoutError, ReleaseRun } from './release-run.ts';
 
 const TABLE_FLAG = '--table';
 const USAGE_EXIT_CODE = 2;
-/** It only repeats parts of `runtime` and `arm64`. */
+/** It only repeats a part of `runtime`. */
 const REPEATING_SUITE = 'platforms';
 /** Each of these leaves tests out of a suite. */
 const NARROWING_VARIABLES = [

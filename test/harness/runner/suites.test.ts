@@ -19,8 +19,6 @@ it('npm test and the rest together run each suite of test:all once', () => {
 
 it('runs a named suite whole, and the suites of a level in their short form', () => {
   expect(selectSuites(['e2e', 'faults']).map(({ name, scope }) => `${name} ${scope}`)).toEqual([
-    'images part',
-    'collector part',
     'walk-through part',
     'faults whole',
   ]);

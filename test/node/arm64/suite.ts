@@ -27,8 +27,6 @@ const GUEST = { architecture: 'arm64', kernel: '6.12', timeoutMs: 2_400_000 } as
 const TEST_TIMEOUT_MS = 900_000;
 /** Selects test files by name, separated by commas. */
 const SUITE_VARIABLE = 'RUNTIME_ENFORCER_SUITE';
-/** The files that the `platforms` suite runs. */
-const DEFAULT_FILES = ['decisions', 'outcomes'];
 /** Selects the test of the container images. */
 const IMAGES = 'images';
 
@@ -44,7 +42,8 @@ const BOOTS: readonly Boot[] = [
     title: 'exec decisions',
     directory: 'kernel',
     files: [
-      ...DEFAULT_FILES,
+      'decisions',
+      'outcomes',
       'conditions',
       'evasion',
       'cgroups',
@@ -73,8 +72,7 @@ const BOOTS: readonly Boot[] = [
 
 /** Runs the kernel tests, the runtime tests and the container images on emulated arm64, cross-built on amd64. */
 export const run: RunSuite = async (report, scope) => {
-  if (scope === 'part') report.note('for the other kernel, runtime and image tests: npm test -- arm64');
-  const selected = scope === 'part' ? DEFAULT_FILES : process.env[SUITE_VARIABLE]?.split(',');
+  const selected = process.env[SUITE_VARIABLE]?.split(',');
   const isSelected = (name: string): boolean => selected?.includes(name) ?? true;
   const boots = BOOTS.filter(({ files }) => files.some(isSelected));
   const payloads = {

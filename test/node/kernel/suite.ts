@@ -37,7 +37,7 @@ interface Boot {
   readonly partly?: readonly string[];
 }
 
-/** The suites that the short form runs on each kernel. */
+/** The suites that the short form runs on the oldest, the stable and the newest kernel. */
 const ON_EACH = ['decisions', 'containers', 'init-files'];
 /** The suites that the short form adds on the oldest kernel. Before Linux 6.2, the image check uses other code. */
 const ON_OLDEST = ['drift'];
@@ -96,7 +96,7 @@ const BOOTS: readonly Boot[] = [
       ...LIFE,
       ...LONG.filter((suite) => kernel !== '7' || suite !== 'preemption'),
     ],
-    partly: kernel === '6.18' ? [] : [...ON_EACH, ...(kernel === '5.10' ? [...ON_OLDEST, SHELLS] : [])],
+    partly: { '5.10': [...ON_EACH, ...ON_OLDEST, SHELLS], '6.1': [], '6.18': [], '7': ON_EACH }[kernel],
   })),
   {
     title: `the program as clang 19 of Debian 13 builds it, on Linux ${STABLE}`,
@@ -139,7 +139,9 @@ export const run: RunSuite = async (report, scope) => {
   const title = process.env[BOOT_VARIABLE] ?? '';
   const wanted = process.env[SUITE_VARIABLE]?.split(',');
   if (scope === 'part') {
-    report.note(`most suites on Linux ${STABLE}, few on the others; all on every kernel: npm test -- kernel`);
+    report.note(
+      `most suites on Linux ${STABLE}, few on the oldest and the newest; all on every kernel: npm test -- kernel`,
+    );
   }
   const boots = BOOTS.filter((boot) => boot.title.includes(title))
     .map((boot) => ({

@@ -1,9 +1,9 @@
 import type { RunSuite } from '../../harness/runner/report.ts';
-import { run as runArm64 } from '../arm64/suite.ts';
 import { runPlatformBoots } from '../runtime/suite.ts';
 
-/** The short form of the `runtime` and `arm64` suites on the platforms that `npm test` leaves out. */
+/** Runs the tests of the `runtime` suite for nodes with systemd, which `npm test` leaves out. */
 export const run: RunSuite = async (report) => {
+  report.note('containerd 1.7 and arm64 run by name: npm test -- runtime arm64');
   await runPlatformBoots(report);
-  return await runArm64(report, 'part');
+  return report.result();
 };

@@ -56,7 +56,6 @@ const BOOTS: readonly Boot[] = [
     title: 'systemd with containerd 1.7, on Linux 6.12',
     guest: { kernel: '6.12', init: 'systemd', containerdVersion: '1.7' },
     suites: ['systemd'],
-    partOf: 'platforms',
   },
   {
     title: 'files of the image and real applications, with systemd on Linux 6.12',
@@ -94,7 +93,7 @@ export const run: RunSuite = async (report, scope) => {
   return report.result();
 };
 
-/** Runs systemd, containerd 1.7 and CRI-O. */
+/** Runs containerd and CRI-O with systemd. */
 export async function runPlatformBoots(report: SuiteReport): Promise<void> {
   await runBoots(
     BOOTS.filter(({ partOf }) => partOf === 'platforms'),
