@@ -43,7 +43,8 @@ export function findWorkloadOf({ metadata }: Pod, owners: PodOwners | undefined)
 
 /**
  * Fetches the ReplicaSets and Jobs that are needed to find the workloads of these pods. Owners that do not exist, or
- * that the user may not read, are left out.
+ * that the user may not read, are left out. If many owners of one kind are needed, they are fetched with a list
+ * request, so the user must be allowed to list that kind, and the result can include the owners of other pods.
  */
 export async function readPodOwners(client: ApiClient, pods: readonly Pod[]): Promise<PodOwners> {
   const wanted = new Map<string, WantedOwner>();

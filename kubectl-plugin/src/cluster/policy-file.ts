@@ -27,11 +27,10 @@ export interface FilePolicy {
 }
 
 /**
- * Reads the WorkloadPolicies of a file or a directory, and skips objects of other kinds. Warns about cluster policies, and about
- * allowed paths that probably name no file.
- *
+ * Reads the WorkloadPolicies of a file or a directory, and skips objects of other kinds. Warns about cluster policies,
+ * about allowed paths that probably name no file, and about rules that do less than they seem to.
  * @param file `-` for standard input
- * @throws PluginError with every error of the file
+ * @throws PluginError if the file contains no WorkloadPolicy, or if a WorkloadPolicy is invalid
  */
 export async function policiesFromFile(
   file: string,
@@ -75,8 +74,9 @@ export function isClusterPolicy({ group, kind }: Manifest): boolean {
 }
 
 /**
- * Returns whether a manifest looks like a policy. That includes a manifest whose kind or API version is mistyped or
- * missing, so that validation reports the mistake instead of skipping the manifest.
+ * Returns whether a manifest looks like a WorkloadPolicy or a cluster policy. That includes a manifest in which either
+ * the kind or the API version is mistyped or missing, so that validation reports the mistake instead of skipping the
+ * manifest.
  */
 export function isMeantAsPolicy({ group, kind }: Manifest): boolean {
   if (kind === WORKLOAD_POLICY_PROPOSAL_KIND || kind === POLICY_TEST_KIND) return false;

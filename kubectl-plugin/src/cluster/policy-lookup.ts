@@ -21,8 +21,8 @@ type Place = Pick<Connection, 'client' | 'namespace'>;
 
 /**
  * Returns the policies in a namespace that a command's operand refers to. That is the WorkloadPolicy with this name if
- * there is one. Otherwise it is the namespace's copies of the cluster policy with this name: first the enforced copy,
- * and then the copy for its trial, if any.
+ * there is one, unless the operand has the form `cwp/NAME`. Otherwise it is the namespace's copies of the cluster
+ * policy with this name: first the enforced copy, and then the copy for its trial, if any.
  * @throws PluginError if there is no such policy
  */
 export async function findPolicies(

@@ -30,8 +30,9 @@ const POD_NAME_PREFIX_MAX = 58;
  */
 interface ProposalWorkload {
   /**
-   * The spec of the workload's pod template. The agents may have seen probes that the template lacks, because an
-   * admission webhook added them to the pods. In that case, this is the spec of the newest pod that has those probes.
+   * The spec of the workload's pod template. The agents may have seen probes or hooks that the template lacks, for
+   * example because an admission webhook added them to the pods. In that case, this is the spec of the newest pod that
+   * has those probes and hooks, if the plugin finds such a pod.
    */
   readonly podSpec: PodSpec | undefined;
   /** The name of the tool, such as Argo CD, that applies the workload from a repository. */
@@ -89,7 +90,7 @@ async function listPods({ client, namespace }: Connection, proposal: WorkloadPol
 
 function toRunningPod(pod: Pod): RunningPod {
   const createdMs = createdMsOf(pod);
-  // A container that is not running has yet to start, so its start time is set to infinity, later than any real time.
+  // A container that is not running may still start, so its start time is set to infinity, later than any real time.
   const starts = (pod.status?.containerStatuses ?? []).map(
     (status) => Date.parse(status.state?.running?.startedAt ?? '') || Number.POSITIVE_INFINITY,
   );

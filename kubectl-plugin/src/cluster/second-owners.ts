@@ -73,8 +73,10 @@ export function describeHeldFields({ removed, shared }: HeldFields): string {
 }
 
 /**
- * Returns a copy of the policy in which the tool that applies the policy's file, such as Argo CD, owns all spec fields.
- * Once that copy is saved, the tool's next sync removes every field that is not in the file.
+ * Returns the policy with the spec fields of other field managers passed to the tool that applies the policy's file,
+ * such as Argo CD. For a client-side apply, the fields are added to the last-applied-configuration annotation instead.
+ * Once the result is saved, the next apply removes the fields that the file lacks, unless the tool is Terraform. The
+ * result is undefined if the tool applies server-side and no other field manager owns a spec field.
  */
 export function withHandedOverFields(policy: Stored): KubeObject | undefined {
   if (findApplier(policy) !== undefined) return withPassedFields(policy, listOtherOwners(policy));

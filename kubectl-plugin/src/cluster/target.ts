@@ -17,7 +17,7 @@ export interface Target {
   readonly user: User;
   readonly impersonation?: Impersonation | undefined;
   readonly namespace: string;
-  /** The name of the kubeconfig context. It is undefined if only flags configure the connection. */
+  /** The value of `--context`, or else the kubeconfig's current context. It is undefined if neither is set. */
   readonly contextName: string | undefined;
 }
 

@@ -12,7 +12,7 @@ import { findPolicies } from '../cluster/policy-lookup.ts';
 
 /**
  * Implements `policy ack`, which marks violations as handled. If the user selects violations with filters or `--all`
- * instead of by ID, the command lists them and asks for confirmation first.
+ * instead of by ID, the command lists them first. On a terminal, it then asks for confirmation.
  */
 export const acknowledge = createWriteCommand(EDITING, async (context, [operand, ...idTexts], options) => {
   const name = operand === undefined ? undefined : policyName(operand);

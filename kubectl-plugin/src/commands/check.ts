@@ -123,8 +123,8 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
 };
 
 /**
- * Warns about exceptions that do not belong in a policy file: temporary exceptions, and exceptions that can match no
- * workload. Returns one report for each policy that has such an exception.
+ * Warns about exceptions that do not belong in a policy file: temporary exceptions, and exceptions whose workload
+ * probably cannot exist. Returns one report for each policy that has such an exception.
  */
 function checkExceptions({ namespaced, cluster }: ManifestPolicies): Report[] {
   const reports: Report[] = [];

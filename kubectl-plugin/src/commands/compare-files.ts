@@ -46,8 +46,8 @@ interface FileComparison {
 
 /**
  * Compares the specs of the policies in a file or directory with those in the cluster, and prints the differences. It
- * also reports policies that exist only in the cluster. It looks for those in the namespaces that the files name, or
- * with `-A` in all namespaces.
+ * also reports policies that exist only in the cluster. It looks for those in the namespaces of the files'
+ * WorkloadPolicies, and among the cluster policies if the files contain one. With `-A`, it looks at the whole cluster.
  */
 export async function diffFiles(
   { terminal, flags, connect }: CommandContext,
@@ -134,8 +134,8 @@ function findClusterPolicy(policies: readonly Manifest[], name: string, path: st
 }
 
 /**
- * Warns if fields of the policy belong to another field manager than the tool that applies the policy's file. Applying
- * the file would then not remove all differences, so the warning suggests `policy handover`.
+ * Warns if fields of the policy belong to another field manager than the tool that applies the policy's file. That tool
+ * cannot remove such a field from the cluster, so the warning suggests `policy handover`.
  */
 export function warnOfSecondOwner(terminal: Terminal, policy: KubeObject): void {
   const held = findHeldFields(policy);

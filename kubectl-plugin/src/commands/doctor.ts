@@ -83,8 +83,9 @@ const examineInstallation: Examine = async ({ connect }, options) => {
   );
   const isQuiet = waiting.length === 0 || findings.some(({ severity }) => severity === 'error');
   const rollout = `A rollout is in progress, so the nodes have not yet confirmed the policies of ${counted(waiting.length, 'pod')}.`;
-  // `startupLines` says whether pods can start before the agent on a new or rebooted node. That text is the same in
-  // every run, so it is printed only with `-o wide`, or if some containers run unchecked.
+  // `startupLines` says whether pods can start before the agent on a new or rebooted node. That text rarely changes
+  // between runs. So if the agents have no problem, it is printed only with `-o wide`, or if some containers run
+  // unchecked.
   const isWanted = options.text('output') === 'wide' || checkUncheckedContainers(facts).length > 0;
   const startup = isWanted ? startupLines(facts) : [];
   return { findings, lines: isQuiet ? startup : [...startup, rollout] };
@@ -110,8 +111,9 @@ const examineNodes: Examine = async ({ connect, flags, interruption }, options) 
       `${kubectlPrefix()} get nodes --show-labels`,
     );
   }
-  // The pods that check the nodes are privileged, so their image is never copied from an agent pod in the cluster.
-  // Otherwise a tenant could label a pod as an agent, and have its image run with those privileges.
+  // The pods that check the nodes get the agent's capabilities and the node's PID namespace, so their image is never
+  // copied from an agent pod in the cluster. Otherwise a tenant could label a pod as an agent, and have its image run
+  // with those privileges.
   const image = options.text('image') ?? DEFAULT_IMAGE;
   const signal = interruption();
   const results = await checkNodes(nodes, { client, image, namespace: flags.namespace, signal }).catch(

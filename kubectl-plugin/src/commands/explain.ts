@@ -122,7 +122,7 @@ interface Explanation {
   readonly allowCommands: readonly string[];
   /**
    * The policy changes that would allow the recorded violations in `evidence`. They can differ from `nextSteps`, which
-   * is based only on the user's description of the exec.
+   * concerns only the one exec that the user asked about.
    */
   readonly storedSteps: readonly StoredAdvice[];
   readonly releaseSteps: readonly Paragraph[];
@@ -368,9 +368,9 @@ interface ExplainedPod {
 }
 
 /**
- * Validates the POD operand of `explain`, and returns a function that fetches the pod. If the operand names a workload,
- * that function returns its newest pod, or its pod template if it has no pod. Throws a UsageError for an invalid
- * operand.
+ * Validates the POD operand of `explain`, and returns a function that fetches the pod. Throws a UsageError for an
+ * invalid operand. If the operand names a workload, the function returns its newest scheduled pod, or else its pod
+ * template or an unscheduled pod. If the pod or workload no longer exists, the function tries {@link recallPod}.
  */
 function parseSubject(operand: string) {
   const podName = operand.replace(/^(pod|pods|po)\//, '');

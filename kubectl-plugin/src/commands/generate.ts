@@ -37,7 +37,8 @@ import { withImageReader, type ImageReader } from '../image/image-reader.ts';
 import type { Terminal } from '../base/terminal.ts';
 
 /**
- * Implements `generate image IMAGE`, which prints a policy for the programs that the image's default command starts.
+ * Implements `generate image IMAGE`, which prints a policy for an image. By default, the policy allows the programs
+ * that the image's default command starts.
  */
 export const generateForImage: RunCommand = async ({ terminal, flags }, [reference = ''], options) => {
   const { extent, format, settings } = parseDraftOptions(options);

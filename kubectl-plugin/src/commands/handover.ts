@@ -15,8 +15,9 @@ import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { CONTINUE, reporting, saying } from '../plans/plan.ts';
 
 /**
- * Implements `policy handover POLICY`, which makes the tool that applies a policy, such as Argo CD, the only field
- * manager of the policy's spec. The command changes no rule.
+ * Implements `policy handover POLICY`, which passes the spec fields of other field managers to the tool that applies
+ * the policy, such as Argo CD. The command itself changes no rule, but the tool's next sync can then remove the rules
+ * that its file lacks.
  */
 export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand = '']) => {
   policyName(operand);

@@ -28,7 +28,8 @@ const RUN_TIME_DIRECTORIES = ['/tmp', '/var/tmp', '/var/cache', '/run', '/home',
 
 /**
  * Implements `policy prune NAME`, which removes the allowed paths that exist in no image of the workloads' rollout
- * history. With `--rollback-to`, it instead prepares all policies for a rollback to an earlier release.
+ * history. It keeps a path that a container may still need, such as a path on a volume. With `--rollback-to`, the
+ * command instead prepares all policies for a rollback to an earlier release.
  */
 export const prunePolicy = createWriteCommand(
   ROLLING,

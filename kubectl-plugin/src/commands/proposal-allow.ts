@@ -15,8 +15,8 @@ const chooseCommands = createWriteCommand(
 );
 
 /**
- * Implements `proposal allow`, which adds programs to a proposal. With `--command`, it instead replaces the shell
- * commands that were recorded for one program.
+ * Implements `proposal allow`, which adds programs to a proposal. With `--command`, it instead replaces the commands
+ * (lists of arguments) that learning has recorded for one program.
  */
 export const allowInProposal: RunCommand = async (context, operands, options) => {
   const run = options.texts('command').length > 0 ? chooseCommands : createProposalCommand('allow');

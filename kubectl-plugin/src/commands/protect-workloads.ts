@@ -60,7 +60,7 @@ interface ProtectRequest {
 
 /**
  * Implements `protect workloads`, which promotes the workloads' proposals and binds the workloads in monitor mode. With
- * `--mode protect`, it switches their policies to protect mode.
+ * `--mode protect`, it switches to protect mode only those workloads that already run under their own policy.
  */
 export const protectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
   const mode = modeOf(options) ?? 'monitor';
@@ -144,8 +144,8 @@ async function previewStarts({ client }: Connection, { planned }: WorkloadPlan):
     const rulesSinceMs = isRestricted ? Infinity : rulesSinceOf(own.metadata);
     checked.push({ title, namespace: row.namespace, pods, template: object?.template, rulesSinceMs });
   }
-  // Leave workloads without pods out of the warning about restarts, because the command already prints another warning
-  // for them.
+  // Leave workloads without pods out of the warning about restarts. `planWorkloads` already warns if a workload is
+  // switched to protect mode before any pod has run under its policy.
   const running = checked.filter(({ pods }) => pods.length > 0);
   return [...previewRestarts(running), ...(await previewFirstStarts(client, checked))];
 }

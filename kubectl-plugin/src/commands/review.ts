@@ -57,7 +57,8 @@ interface Review extends ProposalReview {
 
 /**
  * Implements `proposal review`, which prints how each learned program was used, what is suspicious about it, and what
- * learning may have missed. The exit code is 3 if there are warnings.
+ * learning may have missed. The exit code is 3 if a path or a rule of the proposal gets a warning. Other warnings, such
+ * as the one about persistent volumes, do not change the exit code.
  */
 export const review: RunCommand = async ({ terminal, connect, now }, [operand = ''], options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);

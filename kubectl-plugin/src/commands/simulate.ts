@@ -220,7 +220,8 @@ async function execsOfCluster(
       image: latestImage(proposal, exec.containerName) ?? '',
     }));
   }
-  // A policy from a file has no status, so the violations come from the policy of the same name in the cluster.
+  // A policy from a file usually has no status. The violations then come from the policy of the same name in the
+  // cluster.
   const status = policy.status ?? policyStatusOf(await objectAt(connection, POLICIES, name).get());
   const metadata = { namespace: connection.namespace, name };
   for (const line of describeDisplaced([{ metadata, status }])) note(`warning: ${line}`);

@@ -226,8 +226,9 @@ async function watchViolations(
     );
     if (changed.length === 0) return;
     for (const row of changed) seen.delete(rowKey(row));
-    // One exec can violate several policies, and should normally be printed once. It is printed a second time only if
-    // the first line came from a policy in monitor mode, and another policy now turns out to have denied the exec.
+    // One exec can violate several policies, and should normally be printed once. It is printed again if a later record
+    // takes precedence, for example if the first line came from a policy in monitor mode, and another policy now turns
+    // out to have denied the exec.
     const rows = mergeAcrossPolicies([...seen.values(), ...changed]).filter((row) => !seen.has(rowKey(row)));
     for (const row of changed) seen.set(rowKey(row), row);
     if (rows.length === 0) return;

@@ -287,8 +287,8 @@ function overrideIn(samples: readonly Sample[]): string | undefined {
 }
 
 /**
- * Returns whether someone has used the command `agent override` on a node, which replaces the mode of all policies
- * there. The answer is read from the metrics of the node's agent.
+ * Returns whether the command `agent override` currently replaces the mode of all policies on a node. The answer is
+ * read from the metrics of the node's ready agent, and is false if there are no such metrics.
  */
 export function showsOverride(facts: ClusterFacts, nodeName: string): boolean {
   return itemsOf(facts.agents).some((agent) => {

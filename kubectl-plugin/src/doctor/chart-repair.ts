@@ -21,8 +21,8 @@ interface ChartValues {
 
 /**
  * Adds repair instructions to the description of a problem that applying the Helm chart again would fix. The repair is
- * normally a `helm upgrade` command. If another tool installed the chart, the message tells the user to apply the chart
- * with that tool, and the command helps to identify the tool.
+ * normally a `helm upgrade` command. If {@link findUpgradeCommand} finds no such command, the message tells the user to
+ * apply the chart with the tool that installed it, and the suggested command helps to identify that tool.
  * @param problem one or more whole sentences
  */
 export function withChartRepair(
@@ -45,9 +45,10 @@ export function withChartRepair(
 }
 
 /**
- * Returns the `helm upgrade` command for the installed Helm release. The release is read from the chart's webhook
- * configurations and admission policies, and the result is undefined if they disagree. Other objects are not reliable:
- * CRDs remain after their release is uninstalled, and a tenant can forge namespaced objects.
+ * Returns the `helm upgrade` command for the installed Helm release. The result is undefined if the release is unknown,
+ * belongs to a parent chart, or is controlled by another tool, such as Flux.
+ * The release is read from the chart's webhook configurations and admission policies, which must all agree. Other
+ * objects are not reliable: CRDs remain after their release is uninstalled, and a tenant can forge namespaced objects.
  */
 function findUpgradeCommand({ webhooks, admissionPolicies }: ClusterFacts): string | undefined {
   const objects = [...itemsOf<Stored>(webhooks), ...itemsOf<Stored>(admissionPolicies)];

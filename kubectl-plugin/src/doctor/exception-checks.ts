@@ -105,8 +105,8 @@ function describeOpening(
 }
 
 /**
- * Warns about an exception that ends soon. An exception that was added for only a short time is expected to end, and
- * gets no warning.
+ * Warns about an exception that ends soon. There is no warning if the end changes no rule. There is also none for
+ * temporary monitor mode, or for an exception that was added for a day or less, because those are expected to end.
  */
 function checkEnd(policy: Policy, exception: ListedException, grants: Authorships, nowMs: number): Finding[] {
   const { until, reason, namespace } = exception;

@@ -42,7 +42,7 @@ export interface ClusterFacts {
   readonly privilegedNamespaces: Known<readonly KubeObject[]>;
   /** The error that the API server returned if it could not call the webhook of a ready controller. */
   readonly webhookFailure: Known<string | undefined>;
-  /** The metrics of each agent in Prometheus text format, keyed by the pod's `namespace/name`. */
+  /** The metrics of each running agent in Prometheus text format, keyed by the pod's `namespace/name`. */
   readonly agentMetrics: ReadonlyMap<string, Known<string>>;
   readonly monitoring: Known<Monitoring>;
   readonly secrets: Known<readonly Secret[]>;
@@ -75,7 +75,9 @@ export interface Monitoring {
   readonly objects: readonly KubeObject[];
   /** The Namespace objects of the namespaces that contain `objects`. */
   readonly namespaces: readonly KubeObject[];
-  /** All Prometheus, PrometheusAgent and ThanosRuler objects in the cluster. */
+  /**
+   * All Prometheus, PrometheusAgent and ThanosRuler objects in the cluster. The list is empty if `objects` is empty.
+   */
   readonly servers: readonly KubeObject[];
 }
 
@@ -85,8 +87,8 @@ export interface KnownWorkload {
 }
 
 /**
- * The severity of a finding. `error` means that enforcement is missing or broken, `warning` means that it is at risk,
- * and `note` is only information.
+ * The severity of a finding. `error` means that something does not work, such as enforcement or learning. `warning`
+ * means that something is at risk or could not be checked, and `note` is only information.
  */
 export type Severity = 'error' | 'warning' | 'note';
 

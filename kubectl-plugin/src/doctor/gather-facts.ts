@@ -214,7 +214,8 @@ async function listCreationFailures(client: ApiClient): Promise<readonly Event[]
 
 /**
  * Tests whether the API server can call the controller's webhook, by creating a proposal in a dry run. Returns the API
- * server's error if the call failed, and otherwise undefined.
+ * server's error if the call failed. Returns undefined if the webhook answered, if no controller is ready, or if the
+ * CRD is missing. Any other error is thrown, such as a missing permission to create the proposal.
  */
 async function tryWebhook(client: ApiClient, controllers: readonly Pod[]): Promise<string | undefined> {
   const controller = controllers.find(isReady);

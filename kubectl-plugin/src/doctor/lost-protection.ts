@@ -20,7 +20,10 @@ import { findBindingStep } from '../views/workloads/binding-step.ts';
 import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
 import { createdMsOf } from '../base/kube-types.ts';
 
-/** Lists the ReplicaSets and ControllerRevisions with a policy label, which show the earlier pod templates of workloads. */
+/**
+ * Lists the ReplicaSets and ControllerRevisions with a policy label, which show the earlier pod templates of workloads.
+ * If no workload may have lost its protection, it sends no request and returns an empty list.
+ */
 export async function listLabelledRevisions(
   client: ApiClient,
   policies: readonly WorkloadPolicy[],
@@ -35,7 +38,10 @@ export async function listLabelledRevisions(
   return revisions;
 }
 
-/** Returns a warning if the policy is in protect mode, and its workload has lost the label that binds it to the policy. */
+/**
+ * Returns a warning if the policy is in protect mode, and its workload has lost the label that binds it to the policy.
+ * There is no warning if the workload's label now names another policy that is in protect mode.
+ */
 export function findLostProtection(policy: WorkloadPolicy, facts: ClusterFacts): Finding | undefined {
   const workload = findUnboundWorkload(policy, itemsOf(facts.workloads));
   if (workload === undefined) return undefined;
@@ -65,8 +71,9 @@ export function findLostProtection(policy: WorkloadPolicy, facts: ClusterFacts):
 }
 
 /**
- * Finds a workload that has lost its protection. Returns the workload for which `policy` was written, if the policy is
- * in protect mode and the workload's pod template does not name it. Otherwise returns undefined.
+ * Finds a workload that may have lost its protection. Returns the workload for which `policy` was written, if the
+ * policy is in protect mode and needs the policy label, and the workload will create pods that do not name the policy.
+ * Otherwise returns undefined.
  */
 function findUnboundWorkload(
   policy: WorkloadPolicy,
@@ -96,7 +103,10 @@ function startsPods({ resource, object }: KnownWorkload): boolean {
   return object.spec?.replicas !== 0 && object.spec?.suspend !== true;
 }
 
-/** Returns whether the policy has had a violation, or a pod template has named it since the policy was created. */
+/**
+ * Returns whether the policy has had a violation, or is named by a ReplicaSet, ControllerRevision or Job that is not
+ * older than the policy.
+ */
 function hasBeenUsed(policy: WorkloadPolicy, facts: ClusterFacts): boolean {
   const { name, namespace } = policy.metadata;
   if ((policy.status?.violationCount ?? 0) > 0) return true;

@@ -44,7 +44,10 @@ export interface NodeResult {
   readonly findings: readonly NodeFinding[];
 }
 
-/** Runs `agent check` on each node. Deletes what it created, also after an error or an interruption. */
+/**
+ * Runs `agent check` on each ready node, and returns an error finding for a node that is not ready. Deletes what it
+ * created, also after an error or an interruption.
+ */
 export async function checkNodes(nodes: readonly Node[], check: NodeCheck): Promise<NodeResult[]> {
   const { client } = check;
   const namespace = check.namespace ?? (await createNamespace(client));

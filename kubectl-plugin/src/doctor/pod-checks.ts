@@ -65,8 +65,8 @@ function podsSubject(pod: PodName, count: number): string {
 
 /**
  * Returns the command that `doctor` suggests for a pod whose label names a missing policy. If a proposal has the name
- * of that policy, the command turns the proposal into the policy. Otherwise the command removes the label from the
- * workload, or deletes the pod or its Job.
+ * of that policy, the command promotes the proposal, or exports it if a tool such as Argo CD manages the workload.
+ * Otherwise the command removes the label from the workload, or deletes the pod or its Job.
  */
 function repairWithoutPolicy(pod: PodAndState, { proposals, workloads }: ClusterFacts): string {
   const { namespace, podName, policyName, workloadKind, workloadName } = pod;
@@ -92,7 +92,8 @@ function repairWithoutPolicy(pod: PodAndState, { proposals, workloads }: Cluster
 
 /**
  * Checks the pod annotation that lists the NRI plugins without which the runtime must not start a container. Reports a
- * pod if the annotation is invalid, or if it requires the agent for only some of the pod's containers.
+ * pod if the annotation is invalid, or if it requires the agent for only some of the pod's containers. Only pods with a
+ * policy label are checked.
  */
 export function checkRequiredPlugins({ podObjects, owners }: ClusterFacts): readonly Finding[] {
   const problems = itemsOf(podObjects).flatMap((pod) => {

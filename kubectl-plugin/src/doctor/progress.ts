@@ -17,8 +17,9 @@ const SAME_MOMENT_MS = 2_000;
 
 const LEAVING_TAINT = /^(?:ToBeDeletedByClusterAutoscaler|karpenter\.sh\/disrupt(?:ed|ion))$/;
 /**
- * Matches the taints that a new node has only until it is set up. Kubernetes, cloud providers, autoscalers and network
- * plugins use such taints.
+ * Matches the taints that Kubernetes, cloud providers, Karpenter and network plugins put on a new node until it is set
+ * up. The pattern also matches the other taints of Kubernetes and Karpenter, such as
+ * `node.kubernetes.io/unschedulable`.
  */
 const STARTUP_TAINT = /^(?:node\.(?:cloudprovider\.)?kubernetes\.io|karpenter\.sh)\/|agent-not-ready$/;
 
@@ -37,7 +38,8 @@ export function isLeaving(name: string, { nodes }: ClusterFacts): boolean {
 
 /**
  * Returns whether a node is still joining the cluster, so that it is normal for it to have no agent yet. Such a node
- * was created recently, and has no taints except those that are removed when its setup ends.
+ * was created recently, and has no taints except the controller's `--startup-taint` and those that {@link
+ * STARTUP_TAINT} matches.
  */
 export function isJoining(name: string, facts: ClusterFacts): boolean {
   const node = findNode(name, facts.nodes);
