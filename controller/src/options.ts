@@ -34,8 +34,9 @@ import {
 import { UNKNOWN_POLICY_ACTIONS, type UnknownPolicyAction } from './admission/policy-label.ts';
 
 /**
- * The lifetime of the built-in CA must be at least this many times the lifetime of a certificate, so that the CA
- * outlives the last certificate that it issues.
+ * The lifetime of the built-in CA must be at least this many times the lifetime of a certificate. The next CA is
+ * created when a quarter of the current CA's lifetime is left, so each certificate that is issued before then gets its
+ * full lifetime.
  */
 const MIN_CERTIFICATES_PER_AUTHORITY = 4;
 const MAX_LIFETIME_MS = 100 * 365 * 24 * 3_600_000;

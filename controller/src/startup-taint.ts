@@ -169,8 +169,8 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
 }
 
 /**
- * Returns whether a node will never get an agent, so that its taint can be removed. A node that only lacks a label of
- * the agents' selector gets a grace period, because labels can be added after a node has joined.
+ * Returns whether a node is not expected to get an agent, so that its taint can be removed. A node that only lacks a
+ * label of the agents' selector gets a grace period, because labels can be added after a node has joined.
  */
 function staysWithoutAgent(node: TaintedNode, exclusion: ExclusionReason | undefined): boolean {
   if (exclusion === undefined) return false;

@@ -60,7 +60,10 @@ interface CachedPolicy {
   readonly autoBinder: WorkloadPolicy | undefined;
 }
 
-/** Returns the mode and the binding of a policy that has `binding.autoBind`, and undefined for any other policy. */
+/**
+ * Returns the mode and the binding of a policy that has `binding.autoBind`. Returns undefined for any other policy, and
+ * if these two fields are invalid.
+ */
 function toAutoBinder(object: KubeObject): WorkloadPolicy | undefined {
   const { mode, binding } = isJsonObject(object['spec']) ? object['spec'] : {};
   const asks = isJsonObject(binding) && binding['autoBind'] === true;

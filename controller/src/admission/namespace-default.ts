@@ -18,7 +18,8 @@ export interface ImplicitPolicies {
 
 /**
  * Returns the names of the namespace's own policies that apply to the pod without being named in its label, such as a
- * policy with `binding.namespaceDefault`.
+ * policy with `binding.namespaceDefault`. For a pod with a policy label, the namespace's default policy is left out,
+ * although it applies to the containers that the named policy does not restrict.
  *
  * The result decides whether a pod without a policy label may be created in a namespace with the label
  * `require-policy`. A cluster policy does not meet that requirement, so cluster policies and their trials are left out.
@@ -37,9 +38,9 @@ export function findCoveringPolicies(
 }
 
 /**
- * Creates the webhook that annotates a new pod if its namespace's default policy, or a policy for all pods, covers it.
- * It removes the annotation from any other pod. The admission policy `require-policy` needs the annotation, because CEL
- * cannot look up policies. Agents ignore it.
+ * Creates the webhook that annotates a new pod if its namespace's default policy, or the namespace's own policy for all
+ * pods, covers it. It removes the annotation from any other pod. The admission policy `require-policy` needs the
+ * annotation, because CEL cannot look up policies. Agents ignore it.
  */
 export function createNamespaceDefaultAdmission({ implicitIn, ownNamespace }: ImplicitPolicies): Admit {
   return ({ namespace, object }) => {

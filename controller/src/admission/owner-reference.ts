@@ -79,7 +79,8 @@ interface ClaimedOwner {
 
 /**
  * Returns the workload that a proposal's owner reference names, or an error message if the reference is invalid. If the
- * proposal has no owner reference, the workload is derived from its name: `deploy-web` gives the Deployment `web`.
+ * proposal has no owner reference, the workload is derived from its name: `deploy-web` gives the Deployment `web`. A
+ * name without the prefix of a known kind gives an error message.
  */
 function claimedOwner({ metadata }: KubeObject, types: readonly WorkloadType[]): ClaimedOwner | string {
   const references = metadata['ownerReferences'];

@@ -17,7 +17,7 @@ import { readPolicy } from '../status/known-policy.ts';
 import { type Admit, ALLOWED, refused } from './admission-review.ts';
 import { findCoveringPolicies, type ImplicitPolicies } from './namespace-default.ts';
 
-/** The number of pods that the message names when a deletion is refused. */
+/** The most pods that the message names when a deletion is refused. */
 const MAX_NAMES = 10;
 const PAGE_PODS = 250;
 /** The search for pods that use a policy stops once it has found this many. */
@@ -34,8 +34,10 @@ const DEFAULT_REMEDY =
   "The policy is the namespace's default, so first remove its field spec.binding.namespaceDefault. If the policy is in git, remove the field in one commit and delete the policy in the next";
 
 /**
- * Creates the webhook that refuses to delete a policy that pods still use, because their containers could not restart.
- * A policy in a terminating namespace can always be deleted. Two kinds of pods do not count:
+ * Creates the webhook that refuses to delete a policy that pods still use. By default, a container cannot restart if
+ * its pod's label names a missing policy. A container that relied on the namespace's default policy would restart
+ * without it. The webhook always allows a deletion in a terminating namespace. These pods do not count:
+ * - Pods that have finished.
  * - Pods that are being deleted, alone or with their workload. An agent keeps a deleted policy until its last container
  *   has ended.
  * - Pods that the policy covers only through `binding.allPods`. They can run and restart without it.

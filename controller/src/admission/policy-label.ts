@@ -26,12 +26,12 @@ export interface PolicyLabelOptions {
 /**
  * Creates the webhook that checks the policy label of pods and workloads. It warns in these cases:
  * - The label names a policy that does not exist.
- * - The label is on the workload itself, where it has no effect.
+ * - The label is on the workload itself, where it has no effect, and not on its pod template.
  * - A change of the label lowers protection.
  * - A policy would deny a probe or a lifecycle hook, or cannot be enforced on the pod's node.
  *
- * Only a pod with a missing policy is refused, and only if `unknownPolicy` is `deny`. Even if such a pod is admitted,
- * the agent does not let its containers start.
+ * A pod is refused only if its label is invalid or names a missing policy, and `unknownPolicy` is `deny`. If such a pod
+ * is admitted, the agent by default keeps its containers from starting.
  */
 export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
   const { policyExists, unknownPolicy, describeLosses, describeDenials } = options;

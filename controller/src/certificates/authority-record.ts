@@ -1,5 +1,6 @@
 // Decides when the built-in certificate authority (CA) is replaced. A new CA is first added to the trusted
-// certificates, and signs only after all components have had time to receive them.
+// certificates, and signs after all components have had time to receive them. It signs at once if the current CA is
+// missing, invalid or expired.
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { type CertifiedKey, createAuthority } from '@runtime-enforcer/certs/authority';

@@ -7,8 +7,8 @@ const VERSION_PREFIX = '..version-';
 const SECRET_MODE = 0o600;
 
 /**
- * Replaces all files of a directory at once, so that a reader never sees a new certificate with an old key. It works as
- * the kubelet does for a mounted Secret: each file is a link through `..data`, and only that link is switched to a new
+ * Replaces all files of a directory at once, so that it never holds a new certificate with an old key. It works as the
+ * kubelet does for a mounted Secret: each file is a link through `..data`, and only that link is switched to a new
  * subdirectory. The previous subdirectory is kept, and older ones are removed.
  */
 export async function writeVolume(directory: string, files: SecretFields): Promise<void> {

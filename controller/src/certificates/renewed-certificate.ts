@@ -8,7 +8,8 @@ const RENEWAL = 1 / 3;
 
 /**
  * Returns the data that a component's Secret should have now. The certificate is kept if the current CA signed it for
- * these names and it is not about to expire. Otherwise a new key and a new certificate are issued.
+ * these names and it is either not about to expire or expires together with the CA. Otherwise a new key and a new
+ * certificate are issued.
  */
 export async function renewedCertificate(
   fields: SecretFields,

@@ -193,7 +193,8 @@ export class ClusterPolicyLoop implements LeaderTask {
   }
 
   /**
-   * Returns the copies of cluster policies in a namespace, oldest first. If there are several, nodes apply the oldest.
+   * Returns a namespace's copies of cluster policies, oldest first: either the copies with enforced rules, or the
+   * copies with the rules of a trial. If there are several, nodes apply the oldest.
    */
   #copiesIn(namespace: string, kind: 'enforced' | 'trial' = 'enforced'): CachedCopy[] {
     return this.#copies
@@ -246,9 +247,9 @@ export class ClusterPolicyLoop implements LeaderTask {
   }
 
   /**
-   * Asks the API server whether any cluster policy selects the namespace. This is checked before a cluster policy's
-   * copy is deleted, because the cache can be behind: another replica's webhook may just have created the copy for a
-   * cluster policy or a namespace label that this cache has not seen yet.
+   * Asks the API server whether any cluster policy selects the namespace. If the cache shows no such policy, this is
+   * checked before the namespace's copy is deleted, because the cache can be behind: another replica's webhook may just
+   * have created the copy for a cluster policy or a namespace label that this cache has not seen yet.
    */
   async #isSelectedNow(name: string, call: Call): Promise<boolean> {
     const request = { path: collectionPath(CLUSTER_WORKLOAD_POLICIES), query: {}, signal: call.signal };

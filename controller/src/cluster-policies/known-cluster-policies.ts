@@ -50,7 +50,8 @@ const readings = new WeakMap<KubeObject, Reading>();
  */
 export async function readClusterAhead(object: KubeObject, previous?: KnownClusterPolicy): Promise<void> {
   if (previous !== undefined && versionOf(previous.object) === versionOf(object)) return;
-  // An error can be ignored here. `toKnownClusterPolicy` then parses again, and the cache reports the same error.
+  // An error can be ignored here. `toKnownClusterPolicy` then parses again and throws the same error, and the cache
+  // skips this version of the object.
   const reading = await runInSlices(read(object)).catch(() => undefined);
   if (reading !== undefined) readings.set(object, reading);
 }
@@ -210,7 +211,8 @@ function hashPolicy({ metadata, spec }: WorkloadPolicy, temporary: StoredExcepti
 
 /**
  * The most annotations, and bytes of annotations, that the chart's admission policy allows on a cluster policy's copy
- * in a namespace. A copy that was created under an earlier release can have more.
+ * in a namespace. The annotation with the temporary exceptions does not count towards the bytes. A copy that was
+ * created under an earlier release can have more.
  */
 const MAX_ANNOTATIONS = 400;
 const MAX_OTHER_ANNOTATION_BYTES = 120_000;

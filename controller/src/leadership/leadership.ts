@@ -6,8 +6,9 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createLeaderClient } from './leader-client.ts';
 
 /**
- * The name of the lease. Rancher's Runtime Enforcer uses the same name, so that its controller and this one never lead
- * at the same time during a migration.
+ * The name of the lease. It must stay the same in all releases, or an old and a new controller would both lead during
+ * an upgrade. Rancher's Runtime Enforcer uses the same name, so if both products run in one namespace, only one of
+ * their controllers leads.
  */
 const LEASE_NAME = '4e873589.rancher.io';
 

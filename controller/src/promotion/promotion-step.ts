@@ -70,7 +70,7 @@ const NOTHING: PromotionResult = { outcome: 'nothing' };
 /**
  * Promotes one proposal if it has the promote label: creates the policy, and then deletes the proposal. If the process
  * dies between these two writes, the next attempt recognizes the policy by its label `PROMOTED_FROM_LABEL`, and only
- * deletes the proposal.
+ * deletes the proposal. A proposal for which such a policy exists is deleted even if it lacks the promote label.
  * @throws ApiError or ConnectionError if the attempt should be repeated
  */
 export async function promotionStep(

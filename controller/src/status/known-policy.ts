@@ -1,5 +1,5 @@
-// Parses the WorkloadPolicies that the controller caches. Parsing a large policy is slow, so a spec is parsed only when
-// it changes, and in short steps between which the event loop can answer webhooks.
+// Parses the WorkloadPolicies that the controller caches. Parsing a large policy is slow, so this file can reuse the
+// result for an unchanged spec, and can parse in short steps between which the event loop answers webhooks.
 
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -74,7 +74,8 @@ const readSpecs = new WeakMap<KubeObject, ReadSpec>();
  */
 export async function readAhead(object: KubeObject, previous?: KnownPolicy): Promise<void> {
   if (previous !== undefined && hasSameSpec(previous, object)) return;
-  // An error can be ignored here. `toKnownPolicy` then parses the spec again, and the cache reports the same error.
+  // An error can be ignored here. `toKnownPolicy` then parses the spec again and throws the same error, and the cache
+  // skips this version of the object.
   const read = await runInSlices(readSpec(object, previous)).catch(() => undefined);
   if (read !== undefined) readSpecs.set(object, read);
 }

@@ -18,7 +18,8 @@ import type { PolicyReports } from './policy-reports.ts';
  */
 const MAX_CONNECTING = 64;
 /**
- * The time that a newly connected agent has for its first report, before the next waiting agent is connected instead.
+ * The longest time for which a new agent that has not reported yet counts against `MAX_CONNECTING`. After that time,
+ * the controller keeps trying to read the agent, but also connects the next waiting agent.
  */
 const FIRST_REPORT_MS = 2_000;
 /**
@@ -55,11 +56,13 @@ export interface AgentFleet {
   forgetDeparted(selectWithPods: (nodeNames: ReadonlySet<string>) => readonly string[]): void;
   /** Returns whether the node's agent pod is new or is being deleted, as on a node that joins or leaves the cluster. */
   isPassing(nodeName: string): boolean;
-  /** Returns whether the controller is still waiting for the first report of some agent. */
+  /**
+   * Returns whether some agent has yet to be connected, or to send its first report. An agent no longer counts once its
+   * connection has failed, or `FIRST_REPORT_MS` has passed since the controller began to connect it.
+   */
   isConnecting(): boolean;
   /**
-   * Returns whether every agent that has reported supports a feature. The result is false while the controller is still
-   * waiting for the first report of some agent.
+   * Returns whether every agent that has reported supports a feature. The result is false while `isConnecting` is true.
    */
   allSupport(feature: string): boolean;
   /**
@@ -69,7 +72,7 @@ export interface AgentFleet {
   hasHeldBack(): boolean;
   /**
    * Tells every agent which of its violations and learned programs are now stored in a status, and allows it to send
-   * further ones.
+   * further ones if the controller has room.
    */
   acknowledge(): void;
   counts(): Readonly<Record<'reporting' | 'silent', number>>;

@@ -1,9 +1,10 @@
 // Reads the reports of one agent for as long as its pod exists. A report has the state of the node, the states of the
 // policies there, and entries of the agent's two logs: violations, and observations of learned programs. An entry is
-// pending until a status has stored it, and is then acknowledged to the agent.
+// pending until a status has stored it or the controller has discarded it, and is then acknowledged to the agent.
 //
-// The agent may send only as many reports with entries as the controller has allowed, which is called its credit. While
-// too many entries are pending, the agent gets no new credit. If it keeps sending anyway, reading is paused.
+// The agent may send only as many reports with entries as the controller has allowed, which is called its credit. Only
+// a workload's first few new violations need no credit. While too many entries are pending, the agent gets no new
+// credit. If it keeps sending anyway, reading is paused.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -28,7 +29,8 @@ import type { NodeReports, PolicyReports } from './policy-reports.ts';
 const HOLD_MS = 5_000;
 /**
  * An agent summarizes the policies that it has loaded in one hash. If the controller does not recognize that hash, it
- * waits this long and checks again, because the agent may have seen an edit before the controller's cache did.
+ * waits this long and checks again, because the agent may have seen an edit before the controller's cache did. The
+ * controller does not wait if the agent has not yet reported all its policies once.
  */
 const CATCH_UP_MS = 500;
 const PAUSE_POLL_MS = 200;
@@ -408,7 +410,10 @@ function createLogProgress(incarnation: string): LogProgress {
   return { stored: createStoredCursor(incarnation), acknowledgedSequence: 0 };
 }
 
-/** Returns whether two reports of a node agree in all the fields on which a policy's status depends. */
+/**
+ * Returns whether two reports of a node agree in all the fields on which a policy's status depends. `features` is not
+ * compared, because it changes only when the agent restarts, which also changes `startedAt`.
+ */
 function isSameState(previous: NodeState | undefined, next: NodeState): boolean {
   return (
     previous?.nodeName === next.nodeName &&

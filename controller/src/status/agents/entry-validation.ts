@@ -31,8 +31,9 @@ export interface ViolationContext {
 }
 
 /**
- * Decides whether a node may report this violation. The violation's pod must have run on that node. If the controller
- * does not know the pod, the violation is still accepted in these cases:
+ * Decides whether a node may report this violation. The violation's pod must have run on that node. Unless
+ * `mayBeImplicit` is set, the pod's label must also name the policy. If the controller does not know the pod, the
+ * violation is still accepted in these cases:
  * - The node runs other pods of the policy.
  * - The policy's status has stored violations from the node before.
  * - The pod may have been deleted before this controller became the leader.
@@ -66,10 +67,12 @@ interface ObservationContext extends Pick<ViolationContext, 'pods' | 'knownNodes
 }
 
 /**
- * Decides whether to accept a node's report that a learned program ran. It is accepted in these cases:
+ * Decides whether to accept a node's report that a learned program ran. A report that names a proposal's UID must name
+ * the UID of the cached proposal. It is then accepted in these cases:
  * - One of the pods that the report names ran on that node.
  * - The proposal's status has counted reports from that node before.
- * - The pods may have been deleted before this controller became the leader.
+ * - The pods may have been deleted before this controller became the leader, and are not all known to have run on other
+ *   nodes.
  */
 export function validateObservation(
   { value, readAtMs, nodeName }: PendingEntry<NodeObservation>,

@@ -24,13 +24,14 @@ const FAIR_SHARE = 16;
 /**
  * When more than `CREDIT_LIMIT.ofAll` violations and learned programs wait to be written to a status, the controller
  * pauses reading from agents. This margin raises that limit for agents that send only as many reports as they were
- * allowed. It leaves room for reports that were already allowed, and for urgent violations, which need no permission.
+ * allowed. It leaves room for reports that were already allowed, and for each workload's first few new violations,
+ * which are called urgent and need no permission.
  */
 const OVERDRAFT = { ofAll: 20_000, perAgent: 128 };
 /**
- * In a cluster with more than `fromAgents` agents, the agents delay their reports so that about a thousand arrive each
- * second. Otherwise the controller's timers could stop, because Node.js runs no timer while 1,024 sockets stay ready to
- * be read.
+ * In a cluster with more than `fromAgents` agents, each agent delays its reports by a random time. The longest delay
+ * grows by `msPerAgent` with each further agent, to 5 seconds for 5,000 agents. Without the delay, the controller's
+ * timers could stop, because Node.js runs no timer while 1,024 sockets stay ready to be read.
  */
 const SPREAD = { fromAgents: 1_000, msPerAgent: 1.25 };
 

@@ -23,7 +23,7 @@ export type Rejection =
   | 'OtherPod'
   /** The pod does not exist and is not known to have existed. */
   | 'UnknownPod'
-  /** The policy or proposal does not exist. */
+  /** The policy or proposal does not exist, or the report is about a deleted one that had the same name. */
   | 'UnknownObject'
   /** The report is invalid, for example because a field exceeds its size limit. */
   | 'Malformed'
@@ -127,8 +127,8 @@ interface SourceQueue<T> extends EntrySource {
   /** The reports that wait to be written to the status, by sequence number and in the order of their arrival. */
   readonly entries: Map<number, PendingEntry<T>>;
   /**
-   * The priority of this agent's reports in the next status update. The highest rank goes first. The rank is 0 until
-   * `prefer` is called.
+   * The priority of this agent's reports in the next status update. The highest rank goes first. `prefer` raises the
+   * rank from 0, and the rank returns to 0 when reports of this queue are written or discarded.
    */
   rank: number;
   /**

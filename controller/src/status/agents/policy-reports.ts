@@ -6,7 +6,9 @@
 // and never changes what is known about a node.
 //
 // Instead of listing its policies, an agent can send a "summary": one hash over all its ready policies, called the
-// version, and a list of the other policies. The controller looks for the position in the history with that version.
+// version, and a list of the other policies. An agent that loads only the policies that its pods need hashes the
+// unneeded policies instead, and lists the loaded ones. The controller looks for the position in the history that has
+// the reported version.
 
 import { randomUUID } from 'node:crypto';
 import type { PolicyFacts, WantedPolicy } from '@runtime-enforcer/api/status/nodes/node-status';
@@ -47,9 +49,9 @@ export interface PolicyReports {
    */
   applyPage(node: NodeReports, page: ReportedPolicies): boolean;
   /**
-   * Updates the states of all policies on a node from a summary, in which the agent reports one hash over its ready
-   * policies. The hash must match the cluster's policies as they are now or were recently. Otherwise the method changes
-   * nothing and returns false.
+   * Updates the states of all policies on a node from a summary, in which the agent reports one hash over the policies
+   * that it does not list one by one. The hash must match the cluster's policies as they are now or were recently.
+   * Otherwise the method changes nothing and returns false.
    */
   applySummary(node: NodeReports, summary: PolicySummary): boolean;
   /**

@@ -53,7 +53,11 @@ interface PolicyUse {
   readonly podNodes: ReadonlySet<string>;
 }
 
-/** Returns the state of a policy on every node that has an agent or runs pods of the policy. */
+/**
+ * Returns the state of a policy on the nodes that have an agent or run pods of the policy. A `Ready` node whose agent
+ * reports no problem is only counted, in `readyNodes`. A node that cannot have an agent is in `excluded`, and a `Ready`
+ * node with degraded checks is also in `weaknesses`.
+ */
 export function stateOnNodes(
   context: StatusContext,
   policy: PolicyToCheck,
@@ -154,9 +158,9 @@ class NodeChecker {
   /** The mode and the hash that an agent must report for the policy to be `Ready` on its node. */
   readonly #wanted: WantedPolicy;
   /**
-   * The mode and the hash that an agent of an earlier release reports when it has loaded the current policy. The hash
-   * differs from that in `#wanted`, because such an agent does not hash whether the policy is the namespace's default
-   * or applies to all pods.
+   * The mode and the hash that an old agent, which lacks `ROLES_FEATURE`, reports when it has loaded the current
+   * policy. The hash can differ from that in `#wanted`, because such an agent does not hash whether the policy is the
+   * namespace's default or applies to all pods.
    */
   readonly #wantedWithoutRoles: WantedPolicy;
   /** Whether the policy, or any of its rules for containers, is in protect mode. */
@@ -209,9 +213,9 @@ class NodeChecker {
     }
     const verdict = decideState(this.#wantedWithoutRoles, facts);
     this.#rolesChangedMs ??= findRolesChange(this.#storedStatus(), this.#roles);
-    // An agent of an earlier release does not report whether it applies the policy as the namespace's default or to all
-    // pods. If that has changed since the agent started, the controller cannot know that the agent follows the change.
-    // The node is then shown as not confirmed.
+    // An old agent, which lacks `ROLES_FEATURE`, does not report whether it applies the policy as the namespace's
+    // default or to all pods. If that has changed since the agent started, the controller cannot know that the agent
+    // follows the change. The node is then shown as not confirmed.
     const isBehind = Date.parse(node.startedAt) < this.#rolesChangedMs;
     return isBehind && verdict.code !== 'Failed' ? ROLES_UNCONFIRMED : verdict;
   }
@@ -238,11 +242,11 @@ function confirmsRoles(node: NodeState | undefined): boolean {
 
 /**
  * Returns the time, in milliseconds since 1970, at which the policy last started or stopped being the namespace's
- * default or applying to all pods. Agents of earlier releases do not report such a change, so they count as up to date
- * only if they started after this time. The time is read from the stored status, so that a new leader gets the same
- * result.
- * @returns `Infinity` if the status does not show the change yet, and `-Infinity` if no node in the status has yet to
- *   confirm the change
+ * default or applying to all pods. Agents without `ROLES_FEATURE` do not report such a change, so they count as up to
+ * date only if they started after this time. The time is read from the stored status, so that a new leader gets the
+ * same result.
+ * @returns `Infinity` if the status does not show the change yet, and `-Infinity` if the status was never written or
+ *   none of its nodes has yet to confirm the change
  */
 function findRolesChange(stored: WorkloadPolicyStatus, roles: readonly ImplicitRole[]): number {
   if (stored.phase === undefined) return -Infinity;

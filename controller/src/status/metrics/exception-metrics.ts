@@ -89,8 +89,9 @@ export function observeExceptions(registry: Registry, sources: ExceptionSources)
 }
 
 /**
- * Yields the exceptions that are in force, in one group for each policy or cluster policy. The copies of cluster
- * policies in namespaces are skipped, because they would count the same exceptions again.
+ * Yields the exceptions that are in force, in one group for each policy. A cluster policy has one group for each
+ * namespace that its exceptions name, and one for the exceptions that name no namespace. The copies of cluster policies
+ * in namespaces are skipped, because they would count the same exceptions again.
  */
 function* writtenGroups(
   { policies, clusterPolicies }: ExceptionSources,

@@ -4,9 +4,9 @@
 // the workload as a whole. For example, a Deployment that loses its policy label can keep the state `protected` through
 // the cluster policy, but it loses the protection of its own policy.
 //
-// Prometheus gets a series for each protection and compares it with earlier samples, which also works across a restart of
-// the controller. The number of these series is limited. For the remaining workloads the controller compares the
-// protections itself, and exports one count for each namespace.
+// Prometheus gets a series for each protection and compares it with earlier samples, which also works across a restart
+// of the controller. The number of these series is limited. To cover the remaining workloads, the controller also
+// compares the protections of all workloads itself, and exports one count for each namespace.
 
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { isPerRunKind } from '@runtime-enforcer/api/resources/pod-workload';

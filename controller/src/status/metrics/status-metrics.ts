@@ -17,9 +17,15 @@ import { observeViolations, type ReadPolicies } from './violation-metrics.ts';
 export interface StateCounts {
   readonly state: ReadonlyMap<PodState, number>;
   readonly shell: ReadonlyMap<PodShell, number>;
-  /** The numbers of pods that have a policy in protect mode but run on a node that cannot have an agent, by reason. */
+  /**
+   * The numbers of pods that have a policy in protect mode but run on a node that cannot have an agent, by reason. Pods
+   * of DaemonSets are not counted.
+   */
   readonly excludedPods: ReadonlyMap<ExclusionReason, number>;
-  /** How each workload is protected. It includes only workloads with at least one pod whose state is known. */
+  /**
+   * How each workload is protected. It includes only workloads with at least one pod whose state is neither "not
+   * confirmed" nor "exempt".
+   */
   readonly protections: readonly WorkloadProtection[];
 }
 

@@ -1,6 +1,7 @@
 /**
  * The metrics on which the alerts for violations are based. The leader derives them from the statuses of the policies
- * at each scrape. Their values are times instead of counters, so a failed scrape or a new leader does not change them.
+ * at each scrape. The series of a violation holds the time of its last occurrence instead of a count, so a failed
+ * scrape or a new leader does not change its value.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';

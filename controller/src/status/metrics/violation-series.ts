@@ -1,6 +1,6 @@
 /**
  * Turns the alerts for violations into Prometheus series, and limits their number. Tenants choose the paths and
- * workload names in the labels, and Prometheus stores every series that it has ever seen. So the limits apply both to
+ * workload names in the labels, and Prometheus keeps storing a series after it has ended. So the limits apply both to
  * the series of one scrape and to the new series that begin within an hour.
  */
 import { fileUseOf } from '@runtime-enforcer/api/resources/violation';
@@ -18,8 +18,8 @@ import { type Candidate, selectKept } from '@runtime-enforcer/api/status/violati
 export const SERIES_LIMITS = { workload: 10, namespace: 50, cluster: 1_000 } as const;
 /**
  * The number of new Prometheus series within an hour is limited by `SERIES_LIMITS`. When that limit is reached, a
- * workload may still start this many series for each value of the label `cause`. At twice the limit, no further series
- * is started at all.
+ * workload may still start a series if, within the hour, it has started fewer than this many with the same `cause`
+ * label. At twice the limit, no further series is started at all.
  */
 const FIRST_SERIES = 3;
 const MAX_LABEL_CHARACTERS = 200;

@@ -37,7 +37,10 @@ const MAX_SHARED_TRAITS = 4_096;
  */
 export const DEPARTED_AFTER_MS = 86_400_000;
 
-/** The properties of a pod that decide how it is protected. The replicas of a workload share one such object. */
+/**
+ * The properties of a pod that decide how it is protected. Pods with equal properties, such as the replicas of a
+ * workload, normally share one such object.
+ */
 interface PodTraits {
   /** The pod's policy label and mode label. All other labels are dropped. */
   readonly labels: ReadonlyMap<string, string>;
@@ -75,8 +78,9 @@ export interface PodIndex extends Pick<Reflector, 'quietMs'> {
   stop(): Promise<void>;
   readonly synced: Promise<void>;
   /**
-   * Returns whether a pod ran on a node at a given time. Returns `unknown` if the cache knows no pod of that name that
-   * existed then. For example, the report may be about an earlier pod of a StatefulSet, which had the same name.
+   * Returns `yes` if a present or recently deleted pod of this name was scheduled to the node, at whatever time.
+   * Otherwise returns `no` if a pod of that name had been created by `seenAt`, and `unknown` if the cache knows no such
+   * pod. With `unknown`, the report may be about an earlier pod of a StatefulSet, which had the same name.
    * @param key the pod's `namespace/name`
    * @param seenAt a time at which the pod ran, in RFC 3339 format
    * @param policy if given, the pod's label must also name the policy with this `namespace/name`
@@ -122,7 +126,10 @@ export interface PodIndexOptions {
   readonly client: ApiClient;
   /** The namespace in which the controller and the agents run. */
   readonly productNamespace: string;
-  /** Called when a pod was added, changed or deleted. `policy` is empty if the pod has no policy label. */
+  /**
+   * Called when a pod was added or deleted, has finished, begins to terminate, or has new `traits`. `policy` is empty
+   * if the pod has no policy label.
+   */
   readonly onChange: (pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>) => void;
   /** Called when a ReplicaSet or a Job has been read, which can change the workload of pods in that namespace. */
   readonly onOwnerRead: (namespace: string) => void;

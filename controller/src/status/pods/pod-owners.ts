@@ -1,6 +1,6 @@
 // Reads ReplicaSets and Jobs to find the workload that owns them, such as an Argo Rollout or a CronJob. Each is read
-// once, in the background, and is forgotten with its last pod. The ReplicaSet of a Deployment is not read, because the
-// pod alone shows its Deployment.
+// once, in the background, and is forgotten with its last pod. The ReplicaSet of a Deployment is normally not read,
+// because its name contains the Deployment's name. It is read if that name may have been truncated.
 import {
   readController,
   type OwnerToRead,

@@ -47,7 +47,7 @@ const EVENT_WATCH_SECONDS = 60;
 interface CountedWorkload extends RunningWorkload, Pick<StateOfPod, 'shell'> {
   /**
    * One item for each pod that should be in protect mode, but runs on a node that cannot have an agent. The item says
-   * why the node cannot have one, for example because it runs Windows.
+   * why the node cannot have one, for example because it runs Windows. The list is empty for a DaemonSet.
    */
   readonly excludedPods: ExclusionReason[];
   readonly protection: Protection | undefined;
