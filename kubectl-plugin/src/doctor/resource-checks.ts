@@ -137,7 +137,8 @@ function checkPolicies(facts: ClusterFacts): readonly Finding[] {
 
 /**
  * Returns the advice for a policy that no pod uses. If the policy's workload exists and names no other policy, the
- * advice is to bind it. Deleting the policy is suggested only if the workload does not exist.
+ * advice is to bind the workload, or to recreate it if it is a Job. Deleting the policy is suggested only if the
+ * workload does not exist.
  */
 function adviseOnUnused(
   { metadata: { namespace, name }, spec }: WorkloadPolicy,
@@ -145,8 +146,8 @@ function adviseOnUnused(
 ): Cause {
   const message = 'No pod or workload uses the policy.';
   const target = spec.binding.workload ?? workloadOfProposal(name);
-  // `doctor` does not fetch custom resources or ReplicaSets, so it cannot tell whether such a workload still exists. It
-  // therefore only names the workload, and suggests neither binding it nor deleting the policy.
+  // `workloads` has no custom resources and no ReplicaSets, so it does not show whether such a workload still exists.
+  // Therefore only name the workload, and suggest neither binding it nor deleting the policy.
   if (target !== undefined && (target.kind.includes('.') || target.kind === 'ReplicaSet'))
     return { message: `${message} The policy was written for ${target.kind} ${target.name}.` };
   const found = workloads.find(

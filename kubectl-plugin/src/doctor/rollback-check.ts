@@ -57,6 +57,7 @@ export function fieldsAfter(version: string): readonly NewField[] {
 /**
  * Implements `doctor --rollback-to VERSION`, which reports what a rollback to that version would break:
  * - policies and proposals with a field or a shell command that the older version does not accept
+ * - temporary exceptions that the older version would ignore
  * - violations that the older controller would delete
  * - files that are allowed now, but that the older version would deny
  */
@@ -89,10 +90,7 @@ export async function checkRollback(
   return findings.filter((finding) => finding !== undefined);
 }
 
-/**
- * Reports a policy that this release cannot parse. A rollback would not fix such a policy, because the earlier release
- * cannot parse it either.
- */
+/** Reports a policy or a cluster policy that this release cannot parse. Proposals are not checked. */
 export function findUnreadable(object: KubeObject): Finding | undefined {
   const { kind = '' } = object;
   if (kind === PROPOSALS.kind) return undefined;
@@ -199,7 +197,8 @@ const OLDER_CONTROLLERS: ReadonlyMap<string, { lastReason: ViolationReason; hasC
 /**
  * Reports the violations that a rollback would delete from a policy's status. That can happen in two ways. If one
  * violation has a reason that the older controller does not know, the controller deletes all violations. And if the
- * controller cannot tell several violations apart, it keeps only one of them.
+ * controller cannot tell several violations apart, it keeps only one of them. The report also warns if the older
+ * controller cannot read `mergedFromPacked`, and would therefore count violations again.
  */
 export function findStatusLoss(policy: KubeObject, version: string): Finding | undefined {
   const controller = OLDER_CONTROLLERS.get(version.replace(/^v/, ''));

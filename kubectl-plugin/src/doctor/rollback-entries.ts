@@ -27,7 +27,7 @@ export function pruneCommand(version: string): string {
   return `${pluginPrefix()} policy prune --rollback-to ${version}`;
 }
 
-/** Whether a release lacks `allowedShellCommands`, or refuses this entry. */
+/** Whether the release `version` lacks `allowedShellCommands`, or considers the shell command `entry` invalid. */
 export function isRefusedEntry(entry: string, version: string): boolean {
   const { versions } = FIELD_VERSIONS;
   const distance = versions.indexOf(version.replace(/^v/, '')) - versions.indexOf(RELEASE);
@@ -82,8 +82,9 @@ export function findRefusedEntries(object: KubeObject, version: string): Finding
 }
 
 /**
- * Returns the WorkloadPolicies that the agents would load for an object. For a cluster policy, these are its copies in
- * the namespaces. The list is empty for a proposal, and for an object that cannot be parsed.
+ * Returns the WorkloadPolicies that the agents would load for an object. For a cluster policy, these are the copies
+ * that it would have after the adoption of its trial: one for each namespace that an exception names, and one for all
+ * other namespaces. The list is empty for a proposal, and for an object that cannot be parsed.
  */
 function loadedPolicies(object: KubeObject): WorkloadPolicy[] {
   const withoutStatus = { ...object, status: undefined };

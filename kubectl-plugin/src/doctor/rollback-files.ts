@@ -32,10 +32,7 @@ import { valuesAt } from './field-paths.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
-/**
- * The checks in this file run only for a rollback to this release. Earlier releases deny the same files, but a rollback
- * to one of them gets no warning.
- */
+/** The checks in this file run only for a rollback to exactly this release, and not for an earlier release. */
 const RELEASE = '0.5.0';
 
 /**
@@ -48,8 +45,8 @@ const RULE_PLACES = FIELD_VERSIONS.fields
 
 /**
  * Reports the files that release 0.5.0 would deny after a rollback: files that init containers left on a volume, and
- * memory files that are mapped as shared. Each protected workload that uses such files gets a warning, and the policies
- * that allow them are listed in notes.
+ * memory files that are mapped as shared. A protected workload gets a warning if its init containers can write to an
+ * `emptyDir` on disk, or if learning saw such a mapping. The policies that allow these files are listed in notes.
  * @param objects all policies, cluster policies and proposals
  */
 export async function findDeniedFiles(
@@ -190,7 +187,7 @@ export function scopeOfContainer({ workload, image = '' }: CheckedContainer): Na
 }
 
 /**
- * Returns a command line such as `policy monitor web --workload deploy/web -n shop`, which changes the policy of a
+ * Returns a command line such as `policy monitor web --workload deployment/web -n shop`, which changes the policy of a
  * container. If that policy is a copy of a cluster policy, the command names the cluster policy.
  * @param scope the workload or the image to which the command limits its change
  */

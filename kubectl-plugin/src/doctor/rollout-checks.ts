@@ -26,8 +26,9 @@ interface PolicyIssue extends NodeIssue {
 }
 
 /**
- * Returns whether a policy is not enforced only because of faults that affect whole nodes, such as a detached eBPF
- * program. `doctor` reports such a fault once for the node, and not again for each policy.
+ * Returns whether a policy's status lists nodes with problems, but none of the problems is specific to this policy. For
+ * example, a node's eBPF program is detached, or the node has not confirmed the policy. `doctor` reports such a fault
+ * once for the node, and not again for each policy.
  */
 function isFailedByNodes(policy: WorkloadPolicy): boolean {
   const issues = issuesOf(policy);
@@ -35,8 +36,9 @@ function isFailedByNodes(policy: WorkloadPolicy): boolean {
 }
 
 /**
- * Reports policies that a node could not load, or has not confirmed loading. Each cause is reported once.
- * @param explained the problems already found in the installation. A node with an error there is not reported again.
+ * Reports policies that a node could not load, nodes that do not enforce or have not confirmed their policies, and
+ * policies whose status is unreadable or out of date.
+ * @param explained the problems already found in the installation. A node with an error there is not reported itself.
  */
 export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]): readonly Finding[] {
   const policies = itemsOf(facts.policies);

@@ -12,8 +12,9 @@ import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { createdMsOf } from '../base/kube-types.ts';
 
 /**
- * Reports programs that are still running although a policy in protect mode would now deny their start. In each
- * namespace, the programs that are not files of the image share one warning. The other programs share one note.
+ * Reports programs that may still be running although a policy in protect mode would now deny their start. In each
+ * namespace, the programs whose files the container may have written share one warning. The other programs share one
+ * note.
  */
 export function checkRunningPrograms(facts: ClusterFacts): readonly Finding[] {
   const isSuspicious = ({ record }: ViolationItem): boolean =>

@@ -25,7 +25,10 @@ export function describePodState({ status }: Pod): string {
   return [cause.reason, cause.message?.trim().replace(/\.$/, '')].filter(Boolean).join(': ');
 }
 
-/** Returns the command that shows the log of a pod. For a pod without a log, the command shows its status and Events. */
+/**
+ * Returns the command that shows the log of a pod. If the pod has no log or its node is unreachable, the command shows
+ * the pod's status and Events instead.
+ */
 export function toInspectCommand(pod: Pod, { nodes }: Pick<ClusterFacts, 'nodes'>): string {
   const node = itemsOf(nodes).find(({ metadata }) => metadata.name === nodeOf(pod));
   const isReadable = hasLogs(pod) && (node === undefined || !isUnreachable(node));

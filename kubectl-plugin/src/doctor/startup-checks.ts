@@ -89,7 +89,8 @@ function requiresAgent({ metadata, spec }: Pod): boolean {
 
 /**
  * Returns whether a node may need this pod before the node's agent can start, such as a static pod or a pod on the host
- * network. The chart value `admission.requireNriPlugin` makes pods wait for the agent, but exempts these pods.
+ * network. The chart value `admission.requireNriPlugin` makes pods wait for the agent, but exempts these pods. A pod
+ * with the policy label is never exempt, so the result is false for such a pod.
  */
 function isEssential(pod: Pod, exemptNamespaces: readonly string[]): boolean {
   const { namespace = '', annotations } = pod.metadata;

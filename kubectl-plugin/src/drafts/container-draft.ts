@@ -31,8 +31,8 @@ export interface ContainerDraft {
   /** The paths to allow, each with a note on where it was found, such as `entrypoint, /start.sh:4`. */
   readonly paths: ReadonlyMap<ExecutablePath, string>;
   /**
-   * The commands that the analysis of the image could not follow, such as a program whose name is known only at run
-   * time. The allow-list may lack programs that these commands start.
+   * The commands that cannot start with this image, and those that the analysis of the image could not follow, such as
+   * a program whose name is known only at run time. The allow-list may lack programs that these commands start.
    */
   readonly gaps: readonly Gap[];
   /** The warnings to show to the user, which include one sentence for each item of `gaps`. */

@@ -18,8 +18,8 @@ export interface Finding {
   readonly container?: string;
   readonly path?: string;
   /**
-   * The location in the image, such as `/start.sh:12`, at which the analysis could not determine which programs are
-   * started. A user accepts the warning by listing that location in the policy's annotation `acknowledged-gaps`.
+   * The location, such as `/start.sh:12` or `livenessProbe`, at which the analysis could not determine which programs
+   * are started. A user accepts the warning by listing that location in the policy's annotation `acknowledged-gaps`.
    */
   readonly place?: string;
   readonly message: string;

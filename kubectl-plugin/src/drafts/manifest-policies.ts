@@ -39,7 +39,8 @@ export interface ManifestPolicies {
 
 export interface PoliciesOfNamespace {
   /**
-   * The WorkloadPolicies in the manifests. The copy that a cluster policy would get in this namespace is not included.
+   * The WorkloadPolicies of the manifests that may end up in this namespace. The copy that a cluster policy would get
+   * in this namespace is not included.
    */
   readonly policies: readonly ManifestPolicy[];
   readonly implicit: NamespacePolicies<ManifestPolicy>;

@@ -69,7 +69,8 @@ export async function listRolloutHistory(
 
 /**
  * Returns the container with the image digest from a pod's status, because its tag may point to another image by now.
- * Returns an empty list if the status has no digest.
+ * If the status has only an image ID, the result keeps the tag and has `imageId`. Returns an empty list if the status
+ * has neither.
  */
 function findStarted(pod: unknown, container: WorkloadContainer): readonly PastContainer[] {
   const { status } = unchecked<V1Pod>(pod);

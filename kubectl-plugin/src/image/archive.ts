@@ -80,7 +80,7 @@ export async function openArchive(path: string, scratch: ScratchFile): Promise<r
 
 /**
  * Lists the images of an archive that can be read only once, such as a pipe or a compressed file. The index of an
- * archive comes last, so the whole stream is first copied to `scratch`.
+ * archive may come last, so the whole stream is first copied to `scratch`.
  */
 export async function openArchiveStream(
   bytes: AsyncGenerator<Buffer>,

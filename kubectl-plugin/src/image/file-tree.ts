@@ -3,7 +3,7 @@ const MAX_LINKS = 40;
 
 /**
  * The kind of a file, as detected from its first bytes: an ELF program, a `#!` script, an ELF library, or anything
- * else.
+ * else. Most files without an execute bit are not examined, and count as `unknown`.
  */
 export type FileFormat = 'program' | 'script' | 'library' | 'unknown';
 

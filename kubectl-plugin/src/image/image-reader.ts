@@ -1,5 +1,5 @@
-// Finds an image in archives, local engines or registries, and turns its layers into a file tree. Layers that images
-// share are read once.
+// Finds an image in archives, local engines or registries, and turns its layers into a file tree. Base layers that
+// images share are read once.
 import { join } from 'node:path/posix';
 import { toError } from '@runtime-enforcer/api/base/errors';
 import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
@@ -29,7 +29,10 @@ const FILE_NAME = /^[./]|\.(?:tar|tgz|tar\.gz|tar\.zst)$/;
 const MAX_LAYERS = 500;
 
 export interface Image {
-  /** The image's reference. For an image from an archive file, it is the reference stored there, if there is one. */
+  /**
+   * The name by which the image was requested. If that name is the path of an archive, this is the reference stored in
+   * the archive, if there is one.
+   */
   readonly reference: string | undefined;
   /** The image ID, which is the digest of the image's configuration. */
   readonly id: string;
@@ -58,7 +61,7 @@ type UseImage = (variants: readonly ImageVariant[], reference: string | undefine
 type Images = readonly [Image, ...Image[]];
 
 /**
- * Calls `use` with an image reader, which reads each image and each shared base layer only once. The texts of scripts
+ * Calls `use` with an image reader, which unpacks each image and each shared base layer only once. The texts of scripts
  * are kept in a temporary file, so they can be read only until `use` has finished.
  */
 export async function withImageReader<Result>(

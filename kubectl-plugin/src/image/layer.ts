@@ -1,5 +1,5 @@
-// Applies one layer of an image to a file tree. It keeps the format of each file and the text of scripts, and no other
-// content.
+// Applies one layer of an image to a file tree. It keeps the format of executable files, and the text of files that may
+// be scripts, source code or configuration. It keeps no other content.
 import { basename, dirname, join } from 'node:path/posix';
 import { setFlagsFromString } from 'node:v8';
 import { MAX_PATH_BYTES } from '@runtime-enforcer/api/paths/executable-path';
@@ -198,7 +198,8 @@ async function readMember(path: string, member: TarMember, store: StoreText): Pr
 
 /**
  * Yields the bytes of a Java archive unchanged, and calls `onFound` if they contain the file name of a native Linux
- * library. The archive need not be unpacked, because its file names and its nested archives are stored uncompressed.
+ * library. The archive need not be unpacked, because its file names are stored uncompressed. A library in a nested
+ * archive is found if that nested archive is stored uncompressed too.
  */
 async function* findNativeEntry(archive: Bytes, onFound: () => void): AsyncGenerator<Buffer> {
   for await (const chunk of archive) {

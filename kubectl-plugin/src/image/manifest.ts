@@ -63,14 +63,17 @@ export interface ImageManifest {
 export interface ImageVariant {
   /** The platform of the image, such as `linux/arm/v7`. */
   readonly platform: string;
-  /** The digest of the image's manifest, if the image was found through an index. */
+  /**
+   * The digest of the image's manifest, if the image was found through an entry of an index that states its platform.
+   */
   readonly digest?: string;
   readonly load: () => Promise<ImageManifest>;
 }
 
 /**
- * Lists the image for each platform in a manifest or an index, in OCI's or Docker's format. It leaves out attestations,
- * and nested documents for which `isStored` returns false.
+ * Lists the image for each platform in a manifest or an index, in OCI's or Docker's format. It leaves out attestations.
+ * It also leaves out a nested index, or a manifest whose entry states no platform, if `isStored` returns false for its
+ * digest.
  */
 export async function listVariants(
   store: ContentStore,

@@ -29,8 +29,9 @@ type LoginEntry = Record<'identitytoken' | 'auth' | 'username' | 'password', str
 type Repository = Pick<ImageReference, 'registry' | 'repository'>;
 
 /**
- * Finds the credentials that Podman or Docker has stored for a repository, searching the files in Podman's order.
- * Throws a PluginError if a file is invalid or a credential helper fails.
+ * Finds the credentials that Podman or Docker has stored for a repository, or returns undefined if there are none. It
+ * searches the variable `DOCKER_AUTH_CONFIG` first, then Podman's files, and then Docker's file. Throws a PluginError
+ * if a file is invalid or a credential helper fails.
  */
 export async function findCredentials(
   wanted: Repository,

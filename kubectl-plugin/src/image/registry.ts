@@ -209,7 +209,8 @@ function startOf({ statusCode, headers }: RegistryResponse, requested: number): 
 
 /**
  * Returns the `Authorization` header that answers the `WWW-Authenticate` headers from `url`. For a bearer challenge, it
- * first requests a token from the registry's token service.
+ * first requests a token from the registry's token service. Without a bearer challenge, it returns undefined if the
+ * account has no credentials.
  */
 export async function authorize(
   transport: RegistryTransport,

@@ -138,8 +138,9 @@ function planWorkload(
   if (policy === undefined || hasEnded(object)) return undefined;
   const owner = controllerOf(object);
   if (owner !== undefined) {
-    // Skip a ReplicaSet or a Job that has an owner, without a warning. The owner is relabelled instead, and then
-    // creates new ReplicaSets or Jobs with the new label.
+    // Skip a ReplicaSet or a Job that has an owner, without a warning. An owning Deployment or CronJob is relabelled
+    // instead, and then creates new ReplicaSets or Jobs with the new label. If the owner is a custom resource,
+    // `planPods` warns about the pods.
     if (resource.kind === 'ReplicaSet' || resource.kind === 'Job') return undefined;
     return skip(
       object,

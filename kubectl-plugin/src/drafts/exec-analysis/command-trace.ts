@@ -65,7 +65,7 @@ interface Call extends Caller {
    */
   readonly isGuess?: boolean;
   /**
-   * True if the arguments of this command have already been searched for the names of programs. That happens for the
+   * True if the arguments of this command have already been searched for the names of programs. That can happen for the
    * interpreter of a script, which receives the script's arguments. They are then not searched a second time.
    */
   readonly isExplained?: boolean;
@@ -78,8 +78,8 @@ export class CommandTrace implements Tracer {
   readonly root: Directory;
   readonly branches: Tracer['branches'];
   /**
-   * The files that the command executes, keyed by path. Only one exec is kept for each file. If some execs of the file
-   * are certain to happen, the first of those is kept.
+   * The files that the command executes, keyed by path. Only one exec is kept for each file. A direct exec is preferred
+   * to a use as the interpreter of a script. If some direct execs are certain to happen, the first of those is kept.
    */
   readonly execs = new Map<string, Exec>();
   /**
@@ -88,7 +88,7 @@ export class CommandTrace implements Tracer {
    */
   readonly calls = new Map<string, TracedCall>();
   readonly gaps: Gap[] = [];
-  /** The paths that the command tries to execute, but that are not in the image. */
+  /** The paths that the command tries to execute, but at which the image has no executable file. */
   readonly absent = new Set<string>();
   /** The reason why the container's command itself cannot start, for example because its program is missing. */
   failure: Gap | undefined;
@@ -185,7 +185,8 @@ export class CommandTrace implements Tracer {
         this.#noteMissing(name, { ...call, isCertain: call.isCertain && paths.size === 0 });
     for (const words of commands) {
       // An entrypoint script usually ends in `exec "$@"`, which runs the container's own arguments. So if a command
-      // equals those arguments, treat it as certain to run, even if it is inside a branch of the script.
+      // equals the last words of the container's command, treat it as certain to run, even if it is inside a branch of
+      // the script.
       const isArguments =
         call.isGuess !== true &&
         words.every((word, index) => word === this.#command.at(index - words.length));
@@ -233,8 +234,9 @@ export class CommandTrace implements Tracer {
     { command: words, isExact }: Pick<TracedCall, 'command' | 'isExact'>,
   ): void {
     const caller = this.#caller;
-    // Shorten a long argument list. Keep one argument more than a command in the policy field `allowedCommands` can
-    // have, so that the shortened list cannot match an allowed command by accident.
+    // Shorten a long argument list, unless it is the command of a probe or hook. Keep one argument more than a command
+    // in the policy field `allowedCommands` can have, so that the shortened list cannot match an allowed command by
+    // accident.
     const command = caller === RUNTIME ? words : words.slice(0, MAX_COMMAND_ARGUMENTS + 1);
     const key = JSON.stringify([path, caller, command, exec.isInterpreter]);
     const isScript = node?.kind === 'file' && node.format === 'script';

@@ -17,7 +17,10 @@ export interface Scope {
 }
 
 export interface FoundFile extends Resolved {
-  /** The absolute path by which the file was named, with symbolic links unresolved. A script gets it as `$0`. */
+  /**
+   * The absolute path by which the file was named, with symbolic links unresolved. The analysis uses this path as a
+   * script's `$0`.
+   */
   readonly called: string;
 }
 

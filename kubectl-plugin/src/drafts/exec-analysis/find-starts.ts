@@ -19,8 +19,8 @@ export interface Start {
    */
   readonly isCertain: boolean;
   /**
-   * Whether the file is used only in the `#!` line of scripts. The kernel checks such an interpreter only if it is not
-   * a file of the image.
+   * Whether the file is used only in the `#!` line of scripts. If such an interpreter is a file of the image, it need
+   * not be on the allow-list, although the kernel still compares it with `denied`.
    */
   readonly isInterpreter: boolean;
   readonly mount: Mount | undefined;
@@ -37,7 +37,10 @@ export interface Call extends TracedCall {
 }
 
 export interface Starts {
-  /** The executables that the container starts, sorted by path. */
+  /**
+   * The executables that the container starts, sorted by path. An unchanged file of the image is left out if it is used
+   * only in the `#!` line of scripts.
+   */
   readonly starts: readonly Start[];
   /** The individual execs with their callers and arguments, including those of script interpreters. */
   readonly calls: readonly Call[];
@@ -49,7 +52,8 @@ export interface Starts {
    */
   readonly gaps: readonly Gap[];
   /**
-   * The absolute paths that the container tries to execute, but that are not in the image. It may create them first.
+   * The absolute paths that the container tries to execute, but at which the image has no executable file. The
+   * container may create these files first.
    */
   readonly absent: ReadonlySet<string>;
 }
@@ -61,9 +65,9 @@ export interface Starts {
  */
 export function findStarts(view: ContainerView): Starts {
   const all = traceCommands(view, 'all');
-  // The scripts are analyzed twice. Programs are collected from all branches, so that a wrongly predicted condition
-  // cannot drop a program from the allow-list. Warnings come from a second pass over only the reachable branches, so
-  // that code which never runs causes no warning.
+  // Programs are collected from all branches of the scripts, so that a wrongly predicted condition cannot drop a
+  // program from the allow-list. If that pass has warnings, they are replaced by those of a second pass, which skips
+  // the branches that are known to be unreachable. Code in those branches therefore causes no warning.
   const reachable = all.some(([, { gaps }]) => gaps.length > 0) ? traceCommands(view, 'reachable') : [];
   const gaps = reachable.flatMap(([, trace]) => trace.gaps);
   const starts = new Map<ExecutablePath, Start>();

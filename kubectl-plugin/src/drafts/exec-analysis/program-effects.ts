@@ -19,8 +19,9 @@ const nativeArchivesOf = memoize((root: Directory) => {
 }, new WeakMap());
 
 /**
- * Returns what a well-known program starts with the given arguments, or undefined if the program's name is not known.
- * Shells are not handled here, but by `traceShellScript`.
+ * Returns what a well-known program starts with the given arguments, or undefined if that can only be guessed with
+ * {@link guessEffects}, as for an unknown program or a process supervisor. Shells are not handled here, but by
+ * `traceShellScript`.
  */
 export function findKnownEffects(invocation: Invocation): readonly Effect[] | undefined {
   const { name } = invocation;

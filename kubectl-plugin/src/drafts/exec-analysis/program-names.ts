@@ -1,8 +1,8 @@
 const names = (text: string): ReadonlySet<string> => new Set(text.trim().split(/\s+/));
 
 /**
- * Small tools that start-up scripts often use, and that are never the main program of a container. Further such tools,
- * like `cat` and `mkdir`, are in {@link PASSIVE}.
+ * Small tools that start-up scripts often use, and that the analysis never treats as a container's application. Further
+ * such tools, like `cat` and `mkdir`, are in {@link PASSIVE}.
  */
 export const SCRIPT_TOOLS = names(
   'awk false find gawk hostname locale mawk nawk nproc run-parts seq sleep su true tty uname whoami',
@@ -15,8 +15,8 @@ export const MODIFIERS = names('chgrp chmod chown patchelf setcap setfacl setfat
 export const WRITERS = names('curl dd git gunzip scp tar tee unxz unzip wget');
 
 /**
- * Programs whose arguments never name a program that will run in the container. The arguments are data, as for `cat`,
- * or a command for another machine, as for `ssh`. So the analysis does not search them for program names.
+ * Programs whose arguments are assumed to name no program that will run in the container. The arguments are data, as
+ * for `cat`, or a command for another machine, as for `ssh`. So the analysis does not search them for program names.
  */
 export const PASSIVE = names(`
   [ adduser apk apt apt-get basename bzip2 cat cksum cmp cp cut date df diff dirname dpkg du echo egrep envsubst expr fgrep

@@ -22,15 +22,18 @@ interface Language {
   readonly valued: RegExp;
   readonly findCalls: (text: string) => Iterable<Call>;
   /**
-   * Returns the paths of the files that a source file may import. Each path is relative to the directory of that source
-   * file, or to the directory of the main script.
+   * Returns the paths of the files that a source file may import. Each path is looked up in the directory of that
+   * source file, in the directory of the main script, and in the working directory.
    */
   readonly findImports?: (text: string) => readonly string[];
 }
 
 interface Call {
   readonly offset: number;
-  /** The command that the call starts. It is absent if the source code does not give the command as a literal. */
+  /**
+   * The command that the call starts. It is absent if the source code does not give the command as a literal, and
+   * always for Perl, Ruby and PHP.
+   */
   readonly words?: readonly string[];
 }
 
@@ -83,8 +86,9 @@ const LANGUAGES: readonly Language[] = [
 ];
 
 /**
- * Finds the programs that a Python, Node.js, Perl, Ruby or PHP script starts, for example with `subprocess.run`.
- * Returns undefined if the invoked program is not one of these interpreters.
+ * Finds the programs that a Python or Node.js script starts, for example with `subprocess.run`. In a Perl, Ruby or PHP
+ * script, a call that starts a program gives only a warning. Returns undefined if the invoked program is not one of
+ * these interpreters.
  */
 export function findScriptCalls(invocation: Invocation): readonly Effect[] | undefined {
   const language = LANGUAGES.find(({ interpreter }) => interpreter.test(invocation.name));
@@ -122,9 +126,9 @@ function pythonFiles(module: string): readonly string[] {
 }
 
 /**
- * Returns the commands that one source file starts. If the file builds a command at run time, so that the command
- * cannot be read from the source, the result also has one warning. `path` is empty for code from the command line, as
- * in `python -c CODE`.
+ * Returns the commands that one source file starts. If a command cannot be read from the source, for example because it
+ * is built at run time, the result also has one warning. `path` is empty for code from the command line, as in
+ * `python -c CODE`.
  */
 function findEffects({ findCalls }: Language, { path, text }: TextFile): readonly Effect[] {
   const effects: Effect[] = [];

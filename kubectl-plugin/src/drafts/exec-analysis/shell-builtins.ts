@@ -13,7 +13,10 @@ import {
 } from './values.ts';
 
 export const DECLARATIONS = new Set(['declare', 'export', 'local', 'readonly', 'typeset']);
-/** The builtins of dash, ash and bash that the analysis skips, because they do not affect what a script starts. */
+/**
+ * The builtins of dash, ash and bash that the analysis skips, on the assumption that they do not affect what a script
+ * starts.
+ */
 export const PLAIN_BUILTINS = new Set(
   ': [ alias bg caller compgen disown echo false fg getopts hash jobs kill let popd printf pwd shopt test times true type ulimit umask unalias wait'.split(
     ' ',

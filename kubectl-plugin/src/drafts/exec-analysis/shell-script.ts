@@ -39,7 +39,7 @@ const LINK_LOOP = /^\[\[? -[hL] "?\$\{?(\w+)\}?"? \]/;
 
 export interface ShellScript {
   readonly text: string;
-  /** The path of the script's file. It is absent if the text is the argument of `sh -c` or `eval`. */
+  /** The path of the script's file. It is absent if the text is the argument of `sh -c`, `eval` or `trap`. */
   readonly path?: string;
 }
 
@@ -72,8 +72,9 @@ class Shell implements ExpansionScope {
   /** The number of enclosing loops in the current function. */
   #loops = 0;
   /**
-   * Whether the analysis predicts the result of conditions in order to skip branches that cannot run. It is false
-   * inside a loop, because later iterations are not simulated and could take another branch.
+   * Whether the analysis predicts the result of conditions in order to skip branches that cannot run. It is false in
+   * the pass that follows all branches, and in the handler of a `trap`. It is also false inside a loop, because later
+   * iterations are not simulated and could take another branch.
    */
   #decides: boolean;
 

@@ -8,8 +8,9 @@ import { mergeVariables, type Value, type Variables } from './values.ts';
 export class ShellState {
   variables: Map<string, Value>;
   /**
-   * A snapshot of the variables for each `return`, `break` and `continue` seen so far in the current shell function.
-   * The snapshots are merged into `variables` at the end of the function or loop, where the script continues.
+   * The values that the variables had at each `return`, `break` and `continue` seen so far in the current shell
+   * function, combined into at most one item. These values are merged into `variables` at the end of the function or
+   * loop, where the script continues.
    */
   jumps: Variables[] = [];
   /** Whether the current point is outside every branch and loop. */
