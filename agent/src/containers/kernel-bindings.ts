@@ -72,8 +72,9 @@ export async function readKernelBindings(
 }
 
 /**
- * Returns the mode that the kernel applies for a policy ID, or `unknown` if the `policies` map has no rules under that
- * ID.
+ * Returns the mode that is stored for a policy ID, or `unknown` if the `policies` map has no rules under that ID. The
+ * result is `monitor` while the policy is in temporary monitor mode. It ignores the node's override, and a pod's label
+ * that asks for monitor mode.
  */
 function modeOf(maps: KernelMaps, policyId: number): ReportedBinding['mode'] {
   if (policyId === REFUSED_POLICY_ID) return 'protect';

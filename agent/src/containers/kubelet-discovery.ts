@@ -36,9 +36,7 @@ const WHOLE_LINK = /-([0-9a-f]{64})\.log$/;
 /** The cgroup of a pod's container or sandbox. */
 export interface PodCgroup {
   readonly containerId: string;
-  /**
-   * The pod's UID as it appears in the name of the pod's cgroup. For a static pod, this is the hash of its manifest.
-   */
+  /** The pod's UID, taken from the name of the pod's cgroup. For a static pod, this is the hash of its manifest. */
   readonly podUid: string;
   /** The path of the cgroup, relative to the root of the tree and beginning with `/`. */
   readonly path: string;

@@ -22,8 +22,8 @@ let isBlocked = false;
 
 /**
  * Runs a read of a container's files, and resolves with undefined if it fails or times out. A tenant's file system can
- * block one of Node's worker threads forever. So only one read runs at a time, and while a read hangs, later reads fail
- * at once.
+ * block one of Node's worker threads forever, so only one read runs at a time. After a read has timed out, later reads
+ * fail at once until that read has ended.
  */
 function readGuarded<T>(read: () => Promise<T>): Promise<T | undefined> {
   const result = lastRead.then(async () => {
@@ -42,7 +42,8 @@ function readGuarded<T>(read: () => Promise<T>): Promise<T | undefined> {
 
 /**
  * Finds the file that each command would start in a running container, by following the container's `PATH` and symbolic
- * links. For example, `sh` may resolve to `/usr/bin/dash`, which is the path that a policy must allow.
+ * links. For example, `sh` may resolve to `/usr/bin/dash`, which is the path that a policy must allow. Returns
+ * undefined if the container has ended or the reading has timed out.
  */
 export async function resolveCommands(
   { pid, mountNamespace, searchPath }: Pick<BoundContainer, 'pid' | 'mountNamespace' | 'searchPath'>,

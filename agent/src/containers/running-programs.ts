@@ -30,8 +30,9 @@ export interface RunningProgram {
   /** The process ID in the host's PID namespace. */
   readonly pid: number;
   /**
-   * The path of the executable from the top of the mount tree, as the eBPF program builds it. /proc adds the prefix
-   * `/memfd:` or the suffix ` (deleted)` to some paths. Those are removed here, and `kind` gives that information.
+   * The path of the executable from the top of the mount tree, as the eBPF program builds it. If the process was
+   * started as a script with `#!`, this is normally the script's path. /proc adds the prefix `/memfd:` or the suffix `
+   * (deleted)` to some paths. Those are removed here, and `kind` gives that information.
    */
   readonly path: Uint8Array;
   /**
@@ -56,8 +57,8 @@ export interface RunningProgram {
   readonly readOnlyVolume?: true;
   readonly initFile?: InitFile;
   /**
-   * Identifies the executable file: processes that run the same file have the same value. Before Linux 5.14, all files
-   * of one mount have the same value.
+   * Identifies the executable file: processes that run the same file from the same mount have the same value. Before
+   * Linux 5.14, all files of one mount have the same value.
    */
   readonly fileId?: string;
 }
@@ -229,7 +230,7 @@ async function withVolumePath(program: RunningProgram, path: Buffer): Promise<Ru
 }
 
 /**
- * Whether a program is on a volume that the container cannot write. It mirrors `is_read_only_volume` in bpf/image.h.
+ * Whether a program is on a volume that the container cannot write. It mirrors `is_read_only_volume` in bpf/volume.h.
  */
 async function isOnReadOnlyVolume(
   { pid, fileState, otherMountNamespace }: RunningProgram,

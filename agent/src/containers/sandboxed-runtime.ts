@@ -86,7 +86,7 @@ export function createHandlerKinds(log: Logger) {
     /**
      * Returns an error if a pod runs on a separate kernel, as under gVisor. If the pod's process is visible on the
      * node, a process name such as `runsc` shows that. If the process is not visible, the function returns an error if
-     * an earlier container of the same runtime handler ran on a separate kernel.
+     * the most recently recorded container of the same runtime handler ran on a separate kernel.
      */
     sandboxError: ({ runtimeHandler, pid }: Pick<NriPodSandbox, 'runtimeHandler' | 'pid'>) => {
       const program = sandboxProgram(pid);
@@ -95,8 +95,8 @@ export function createHandlerKinds(log: Logger) {
       return isKnown ? new SandboxedRuntimeError(runtimeHandler, undefined) : undefined;
     },
     /**
-     * Whether this runtime handler may start containers on a separate kernel, as gVisor does. The result is true until
-     * the agent has seen the handler start a container on the node's own kernel.
+     * Whether this runtime handler may start containers on a separate kernel, as gVisor does. The result is false only
+     * if the handler's most recently recorded container ran on the node's own kernel.
      */
     mayBeSandboxed: (handler: string): boolean => kinds.get(handler) !== false,
     noteNative: (handler: string): void => note(handler, false),

@@ -19,7 +19,7 @@ import type { MountFacts } from '../kernel/writable-mounts.ts';
 
 /**
  * The policy ID for a container whose start the agent has rejected, in case the runtime starts it anyway. The ID lies
- * outside the `policies` map, which makes the eBPF program deny every exec.
+ * outside the `policies` map, which makes the eBPF program deny every exec unless `agent override` is in effect.
  */
 export const REFUSED_POLICY_ID = 0xffff_ffff;
 

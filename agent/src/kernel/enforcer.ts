@@ -56,7 +56,10 @@ export interface ExecEvent extends Omit<ExecFacts, 'reason'> {
    */
   readonly path: Uint8Array;
   readonly arguments?: RedactedArguments;
-  /** The mode of the violated policy. Undefined for a learned exec. */
+  /**
+   * Whether the kernel only reported the violation (`monitor`) or denied it (`protect`). That can differ from the
+   * policy's mode, for example under `agent override`. Undefined for a learned exec.
+   */
   readonly mode: 'monitor' | 'protect' | undefined;
   /**
    * Why the exec is not allowed. An exec that is only recorded for learning has no reason, unless its executable is
@@ -98,7 +101,10 @@ export interface SeenEntry {
 export interface ExecEventHandlers {
   violation(events: readonly ExecEvent[]): void;
   learned(events: readonly ExecEvent[]): void;
-  /** Called with the number of events in a batch that could not be decoded or handled. */
+  /**
+   * Called if decoding or handling a group of events has thrown an error. `count` is the size of the whole group. A
+   * malformed record is skipped without a call of this method.
+   */
   failed(count: number): void;
 }
 
@@ -115,8 +121,8 @@ export interface KernelEnforcer {
    */
   outcomes(): Promise<Readonly<Record<string, bigint>>>;
   /**
-   * Returns how often the kernel skipped one of the agent's BPF programs, because that program was already running on
-   * the same CPU. If the exec check is attached as an `fmod_ret` program, each skip may be an exec that ran unchecked.
+   * Returns how often the kernel skipped one of the agent's BPF programs that can deny, because that program was
+   * already running on the same CPU. Each skip may be an exec or a library that was not checked.
    */
   recursionMisses(): bigint;
   /**
@@ -125,8 +131,9 @@ export interface KernelEnforcer {
    */
   missesByProgram(): ReadonlyMap<string, bigint>;
   /**
-   * Returns how many violations and learned execs the kernel has counted for the container at index `slot` of the
-   * `containers` map. The counts are exact even if the kernel had to drop some of its reports to the agent.
+   * Returns how many violations and learned execs the kernel has counted for the entry at index `slot` of the
+   * `containers` map. A container has one entry for each of its policies. The counts are exact even if the kernel had
+   * to drop some of its reports to the agent.
    */
   containerTotals(slot: number): { readonly violations: bigint; readonly learned: bigint };
   /**

@@ -45,8 +45,9 @@ import { recordKey } from './record-key.ts';
 /** The maximum number of events that are read at once. Further events wait in the ring buffer. */
 const EVENTS_PER_BATCH_MAX = 512;
 /**
- * The agent yields to the event loop after it has processed events with this many bytes of arguments. For the worst
- * arguments that a container can construct, redacting and sampling this many bytes takes about 10 ms.
+ * A batch of events is split into slices with about this many bytes of arguments, so that the agent can yield to the
+ * event loop between them. For the worst arguments that a container can construct, redacting and sampling this many
+ * bytes takes about 10 ms.
  */
 const ARGUMENT_BYTES_PER_SLICE = 1000;
 
@@ -76,7 +77,10 @@ const RUNTIME_CALLERS: ReadonlyMap<number, string> = new Map([
   [Caller.CALLER_RUNTIME, RUNTIME],
 ]);
 
-/** The maximum length of the path in an event. The extra byte is for a path that is too long and was cut off. */
+/**
+ * The maximum length of the path in an event. The BPF program's buffer holds one byte more than the longest valid path,
+ * and a path that is too long can fill that buffer.
+ */
 const PATH_TEXT_MAX_BYTES = PATH_BYTES_MAX + 1;
 
 const EVENT = EXEC_EVENT_LAYOUT.offsets;
@@ -206,7 +210,7 @@ function decodeExecEvent(
   if (pathStart > end || end > view.byteLength) return undefined;
   const u32 = (offset: number): number => view.getUint32(start + offset, true);
   const pathBytes = u32(EVENT.path_bytes);
-  // A record may be longer than its content, because the ring buffer pads it to eight bytes, but never shorter.
+  // The record need not end with the path, because the caller and the arguments may follow the path.
   if (pathBytes > PATH_TEXT_MAX_BYTES || pathStart + pathBytes > end) return undefined;
 
   const kind = kindOf(view.getUint8(start + EVENT.kind));

@@ -21,7 +21,10 @@ export function entryText(key: Uint8Array): Buffer {
   return Buffer.from(key.buffer, key.byteOffset + LIST_ID_BYTES, end - LIST_ID_BYTES);
 }
 
-/** The BPF maps through which the agent and the BPF program exchange data. bpf/maps.h describes each map. */
+/**
+ * The BPF maps through which the agent and the BPF program exchange data. They are defined in bpf/maps.h, except for
+ * `spare_scratches` in bpf/scratch.h and `entering_marks` in bpf/entering.h.
+ */
 export interface KernelMaps {
   readonly settings: NativeMap;
   readonly cgroups: NativeMap;

@@ -7,8 +7,8 @@ export const HOST_PID = 1;
 const BYTES_MAX = 262_144;
 const FIXED_FIELDS = 6;
 /**
- * The buffer that all reads share. A new buffer for each container would cause full garbage collections while the
- * container runtime waits for the agent.
+ * The buffer that all reads with the default size limit share. A new buffer for each container would cause full garbage
+ * collections while the container runtime waits for the agent.
  */
 let sharedBuffer: Buffer | undefined;
 

@@ -186,7 +186,7 @@ export interface Native {
     onBatch: (buffer: number, batch: RecordBatch) => unknown,
     options: { readonly maxBatch: number },
   ): RecordReader;
-  /** Returns the ID by which the BPF program knows the cgroup at `path`. Blocks for one system call. */
+  /** Returns the ID by which the BPF program knows the cgroup at `path`. Blocks for two or three system calls. */
   cgroupId(path: string): bigint;
   /** Resolves when every BPF program that is running now has finished. */
   waitForReaders(): Promise<void>;

@@ -11,8 +11,8 @@ export const CGROUP_LEVELS_MAX = 32;
 const OFFSETS = SETTINGS_LAYOUT.offsets;
 const KEY = new Uint8Array(4);
 /**
- * The value of `shallowest_level` in the `settings` map while no container is bound. Otherwise that field holds the
- * smallest depth of any container's cgroup.
+ * The value of `shallowest_level` in the `settings` map until the agent has found the first container's cgroup. From
+ * then on, that field holds the smallest cgroup depth that was ever passed to `coverLevels`.
  */
 const NO_LEVEL = 0xffff_ffff;
 const CODES: Readonly<Record<Override, number>> = {

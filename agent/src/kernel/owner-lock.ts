@@ -9,7 +9,10 @@ export const DEFAULT_LOCK_PATH = '/run/runtime-enforcer/owner.lock';
  */
 const POLL_MS = 50;
 
-/** The exclusive right to write the node's maps and read its ring buffers. */
+/**
+ * The right to write the node's maps and read its ring buffers, which only one agent has at a time. The commands `agent
+ * override` and `agent release` work without it.
+ */
 export interface Ownership {
   /** A number that increases by one each time an agent takes the lock. */
   readonly epoch: number;

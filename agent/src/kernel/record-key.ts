@@ -22,8 +22,9 @@ export function recordKey(
 }
 
 /**
- * Returns the part of a key of the `seen` map that identifies the exec: its mode, its reason and the hash of its path.
- * This part stays the same when the container is bound again or its allow-list changes.
+ * Returns the part of a key of the `seen` map that identifies the exec: its mode, its reason, and the hash of its path,
+ * its caller and any recorded arguments. This part does not depend on the container's map entry or its allow-list. The
+ * hash changes when the BPF program is loaded anew, because each load has a new seed.
  */
 export function execOfKey(key: RecordKey): string {
   return key.split('.').slice(-2).join('.');

@@ -40,7 +40,8 @@ export function createSeenReading(
       if (lastNs > newestNs) newestNs = lastNs;
     }
     const entries: SeenEntry[] = [];
-    // Decode in slices, because up to 65,536 counters may have changed, which would block the event loop.
+    // Decode in slices, because thousands of counters may have changed, and decoding them at once would block the event
+    // loop.
     await forEachPaced(changed, (index) => {
       const [key, value] = [index * SEEN_KEY_LAYOUT.size, index * SEEN_VALUE_LAYOUT.size];
       entries.push(seenEntryAt(keyView, key, valueView, value, clock, lookup));

@@ -13,7 +13,9 @@ const HOST_BYTES_MAX = 8 * 1024 * 1024;
 /** The maximum number of path components that are followed to resolve one path, including those of symbolic links. */
 const STEPS_MAX = 128;
 const STORES_MAX = 16;
-/** Matches the types of remote file systems. A lookup in one can block, and none can hold an overlay's upper layer. */
+/**
+ * Matches the types of remote and FUSE file systems. The agent resolves no path in them, because a lookup can block.
+ */
 const REMOTE_TYPES = /^(?:nfs|fuse|cifs|smb|ceph|lustre|autofs)/;
 
 /** What the agent has derived from a container's mounts about the files that the container can change. */
@@ -68,8 +70,10 @@ export function createMountReader(): (pid: number, rootDevice: number) => MountF
  * Returns the IDs of a container's read-only mounts whose files the container can still write. That is possible if the
  * same files are also under a writable mount, or in the writable layer of the container's root.
  *
- * Returns undefined if no volume may be trusted as read-only. That happens if there are more such mounts than the BPF
- * map can store, or if the process has changed its root directory, which hides mounts from the agent.
+ * Returns undefined if no volume may be trusted as read-only. That happens in these cases:
+ * - The container's root is not an overlay.
+ * - The process has changed its root directory, which hides mounts from the agent.
+ * - The BPF map cannot store the IDs, because there are too many or because one is 0.
  * @param locate resolves a path on the host
  */
 export function findWritableMounts(

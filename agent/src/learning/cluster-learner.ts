@@ -32,7 +32,9 @@ import { createObservationRecorder } from './observation-recorder.ts';
 import { ProposalWriter, type WriterTimings } from './proposal-writer.ts';
 import { createRejectionLog } from './rejection-log.ts';
 
-/** The longest time for which processing buffered paths may block the event loop. */
+/**
+ * After processing buffered paths for this long, the agent finishes the current container and yields to the event loop.
+ */
 const SLICE_MS = 4;
 /**
  * Some learned paths are not added to the proposal's allow-list: files of the host, paths that a pattern already

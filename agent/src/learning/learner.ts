@@ -43,7 +43,7 @@ const MAX_FOLLOWED_TEXTS = 64;
 /** The prefix for the path of a host file. It keeps that file apart from a container's file with the same path. */
 const HOST_ROOT = Buffer.from('/proc/1/root');
 
-/** Turns the execs of containers without a policy into proposals. */
+/** Turns the execs of containers into proposals. Pods that name a policy in their label are not learned. */
 export interface Learner {
   start(): Promise<void>;
   events(events: readonly ExecEvent[]): void;
@@ -155,8 +155,9 @@ export function createLearnerWithOutput(
 
   const follow = (key: RecordKey, entry: Followed): void => {
     const previous = followed.get(key);
-    // The kernel sends an event only when it creates the counter for an exec. If the exec is already known, the kernel
-    // must have evicted its counter and created a new one. So reset the remembered count too.
+    // The kernel sends an event only when it has no counter for an exec, and then creates one with the count 1. If the
+    // exec is already known, the kernel has replaced its counter, usually after an eviction. So reset the remembered
+    // count too.
     if (previous !== undefined) previous.count = entry.count;
     else if (followed.size < MAX_FOLLOWED && characters + entry.path.length <= MAX_FOLLOWED_CHARACTERS) {
       characters += entry.path.length;
@@ -176,10 +177,10 @@ export function createLearnerWithOutput(
     const state = stateOf(container);
     const script = state.files.addExec(event, displayExecutable(path, 'file'));
     const { fileState, readOnlyVolume, initFile } = event;
-    // `fromStart` says that the agent records every library that the container has loaded. That needs two things. The
-    // kernel must already have been reporting libraries when the container's first program started. The kernel must
-    // also be able to tell whether a file is from the image. It cannot if the container's root file system is not an
-    // overlay, and `fileState` is then undefined.
+    // `fromStart` says that the agent has watched since the container's start which libraries it loads from outside its
+    // image. That needs two things. The kernel must already have been reporting libraries when the container's first
+    // program started. The kernel must also be able to tell whether a file is from the image. It cannot if the
+    // container's root file system is not an overlay, and `fileState` is then undefined.
     const isWatched = learnsLoads(timeMs) && caller === FIRST_PROGRAM && fileState !== undefined;
     const traits: Writable<ExecTraits> = toFileFacts({ fileState, readOnlyVolume, initFile });
     if (isWatched) traits.loads = { fromStart: true };

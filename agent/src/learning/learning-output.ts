@@ -30,8 +30,9 @@ export interface LearningOutput {
    */
   isLearning(containerId: string): boolean;
   /**
-   * Called when the kernel has counted execs of a container, but this agent does not know which programs they started.
-   * That happens after a restart of the agent, because the kernel sends a path only with the first exec.
+   * Called when the kernel has counted execs of a container, but the learner does not know which program they started.
+   * The kernel sends a path only with the first exec, and the learner may not have received that event yet, or may not
+   * have kept the path.
    */
   resume?(container: BoundContainer): void;
   /** Forgets the containers that are not in `presentIds`. Their buffered paths are still written. */

@@ -16,8 +16,8 @@ import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 /** The maximum number of observations, over all workloads of this node. */
 const MAX_ENTRIES = 20_000;
 /**
- * How often the updated exec counts of learned programs are made available to the controller. Two kinds of change do
- * not wait for this interval: a newly learned path, and a change of one of the fields in `URGENT`.
+ * How often the updated exec counts of learned programs are made available to the controller. A new path, a new shell
+ * command, the commands of probes and hooks, and a change of a field in `URGENT` do not wait for this interval.
  */
 const REPEATS_MS = 30_000;
 const URGENT = ['callers', 'processes', 'fileState', 'loads'] as const;
@@ -46,7 +46,7 @@ export interface ObservationRecorder {
   addCommands(proposal: ProposalName, path: LearnedPath, hookCommands: readonly HookCommand[]): void;
   /**
    * Forgets the recorded execs of every proposal whose `namespace/name` is not in `inUse`. The controller can still
-   * read those records until it has acknowledged them.
+   * read those records until it has acknowledged them, unless too many records are waiting for that.
    */
   retain(inUse: ReadonlySet<string>): void;
   /** Forgets the observations of a deleted proposal, so that a new proposal with that `namespace/name` starts empty. */

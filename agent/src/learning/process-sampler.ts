@@ -24,9 +24,9 @@ export interface SamplerTimings {
 }
 
 /**
- * The default delays after which the agent lists a container's processes. The delays start again whenever the kernel
- * reports a new exec. They go up to ten minutes because the kernel does not report a repeated exec, so a container's
- * processes can still change long after the last report.
+ * The default delays after which the agent lists a container's processes. The delays start again when the kernel
+ * reports a new exec, unless that exec comes from a probe, a hook or `kubectl exec`. They go up to ten minutes because
+ * the kernel does not report a repeated exec, so a container's processes can still change long after the last report.
  */
 const TIMINGS: SamplerTimings = { delaysMs: [2_000, 10_000, 30_000, 120_000, 600_000], confirmMs: 3_000 };
 

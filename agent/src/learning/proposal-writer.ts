@@ -1,6 +1,6 @@
 // Writes learned paths into proposals on the API server. The paths of a workload are collected for a moment and written
-// together, and the node's writes are rate limited. A path stays pending until the proposal lists it, is full, or is
-// promoted.
+// together, and the node's writes are rate limited. A path stays pending until the proposal covers it, is full, or is
+// promoted, or until the namespace or the workload turns out to be deleted.
 //
 // The writer does not watch proposals, but it must notice when a user has deleted one. So it reads the proposal once
 // for each new container, and holds back the report of that container's first execs until then. If the proposal is
@@ -62,7 +62,8 @@ export interface WriterTimings {
   readonly terminatingRetryMs: number;
   /**
    * If a write finds that a proposal has been promoted, the agent makes no further write to that proposal for this
-   * long. This gives the agent's watches time to show the promotion, which then keeps the writes stopped.
+   * long, or until a watch reports a change of its promote label. This gives the agent's watches time to show the
+   * promotion, which then keeps the writes stopped.
    */
   readonly promotedMs: number;
   /**
@@ -93,7 +94,7 @@ const WRITER_TIMINGS: WriterTimings = {
  * - `listed`: the proposal lists the path.
  * - `matched`: a pattern in the proposal covers the path.
  * - `pending`: the path waits for a read or write of the proposal.
- * - `refused`: the path was not added, because a limit is reached.
+ * - `refused`: the path was not added, because a limit is reached or the writer is stopping.
  * - `stopped`: the proposal is promoted or marked for promotion.
  */
 export type PathOutcome = 'listed' | 'matched' | 'pending' | 'refused' | 'stopped';

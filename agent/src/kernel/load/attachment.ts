@@ -73,7 +73,8 @@ function skipsLsmPrograms({ release, lsmReentry }: AttachmentFacts): boolean {
 /**
  * Chooses the kernel hook for the exec check. The LSM hook is preferred if it is active and the kernel never skips it.
  * The alternative, `fmod_ret`, is skipped while another task is preempted inside the program on the same CPU. A kernel
- * with preemption therefore gets two more copies of that program, and the node is reported as degraded.
+ * with preemption therefore gets two more copies of that program, and the node is reported as degraded. If `fmod_ret`
+ * does not work, an LSM hook that the kernel can skip is used, and the node is reported as degraded too.
  * @param forced the hook to use regardless of the preference; the node must still support it
  */
 export function chooseAttachment(facts: AttachmentFacts, forced?: AttachmentKind): Attachment | NoAttachment {
@@ -182,9 +183,11 @@ function withoutPreemption(facts: AttachmentFacts): string | undefined {
 }
 
 /**
- * Returns the `lsm=` boot option that keeps all active security modules and adds the BPF LSM. It always includes
- * `integrity`, which kernels 5.12 to 6.3 never list, but without which they panic at boot if an IMA policy is loaded.
- * Kernels that lack the module ignore the name.
+ * Returns the `lsm=` boot option that keeps all active security modules and adds the BPF LSM. If the active modules are
+ * unknown, it returns a text that says how to find that option.
+ *
+ * The option always includes `integrity`, which kernels 5.12 to 6.3 never list, but without which they panic at boot if
+ * an IMA policy is loaded. Kernels that lack the module ignore the name.
  */
 function bootOption(lsmList: string | undefined): string {
   if (lsmList === undefined)

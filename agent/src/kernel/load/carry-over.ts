@@ -97,8 +97,9 @@ export async function openPinnedBindings(
 }
 
 /**
- * Copies all bound containers and their allow-lists into new maps, including those of deleted policies. During the
- * copy, nothing may write to the old maps or read the new ones. Rejects with a NativeError.
+ * Copies the bound containers and their allow-lists into new maps, including those of deleted policies. A container is
+ * left out if it or one of its allow-lists does not fit. During the copy, no agent may change the old maps, and the new
+ * maps must not be in effect yet. Rejects with a NativeError.
  */
 export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Promise<CarriedOver> {
   const [cgroups, containers, words, counters, namespaces] = await Promise.all([

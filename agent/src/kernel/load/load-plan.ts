@@ -30,8 +30,8 @@ const PATHS_PER_POLICY_ID = 4;
  */
 const PATHS_PER_BLOCK = 128;
 /**
- * The number of containers that the maps hold, including those that have just ended. The BPF program needs this number
- * to be a power of two.
+ * The number of entries of the `containers` map. A container needs one entry for each of its policies, and keeps them
+ * for a moment after it has ended. The BPF program needs this number to be a power of two.
  */
 const CONTAINERS_MAX = 4_096;
 

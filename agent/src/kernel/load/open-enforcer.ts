@@ -74,11 +74,12 @@ interface Opened {
 
 /**
  * Takes over the BPF program that the previous agent pinned, or attaches a new one. The caller must hold the lock from
- * `acquireOwnership`. If this function fails, the previous program continues to enforce.
+ * `acquireOwnership`. If this function fails, the previous program continues to enforce, unless the new program has
+ * already replaced it.
  * - If the pinned maps have this agent's ABI version and capacity, they are kept. If the pinned program comes from
  *   another build, it is replaced, and execs are checked throughout.
- * - Otherwise their content is copied into new maps. If it does not all fit, the kernel keeps using the old maps until
- *   the caller has filled the new ones and called `commit()`.
+ * - Otherwise their content is copied into new maps. If it cannot all be copied, the kernel keeps using the old maps
+ *   until the caller has filled the new ones and called `commit()`.
  */
 export async function openEnforcer(options: OpenOptions): Promise<KernelEnforcer> {
   const { native, log, attachment, pinRoot = DEFAULT_PIN_ROOT } = options;

@@ -35,7 +35,7 @@ export interface Finding {
    * agent cannot run on this node.
    */
   readonly state: 'ok' | 'limited' | 'missing';
-  /** The result in words. Unless the state is `ok`, it includes the remedy. */
+  /** The result in words. If the state is `missing`, it includes the remedy. */
   readonly sentence: string;
 }
 

@@ -22,8 +22,8 @@ export interface ProcessProbe {
   rootDevice(pid: number): number;
   mountFacts(pid: number, rootDevice: number): MountFacts;
   /**
-   * Returns whether the process's executable comes from the image, or was created or changed later. Returns undefined
-   * if the process has ended or `rootDevice` is 0.
+   * Returns whether the process's executable comes from the image, lies on a volume, or was created or changed later.
+   * Returns undefined if the process has ended, the executable cannot be read, or `rootDevice` is 0.
    */
   executableState(pid: number, rootDevice: number): FileState | undefined;
 }

@@ -13,8 +13,8 @@ const ATTEMPTS = 4;
 const PAUSE_MS = 50;
 
 /**
- * Makes a test exec to find out whether the kernel calls the BPF program. Returns a description of the problem if it
- * does not, and otherwise undefined.
+ * Makes a test exec to find out whether the kernel calls the BPF program. Returns undefined if it does. Otherwise it
+ * returns a description of the problem, or rejects if a test exec has itself failed.
  */
 export async function testProgram(
   native: Pick<Native, 'executeItself'>,
