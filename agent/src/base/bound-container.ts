@@ -39,7 +39,10 @@ export interface ContainerFacts {
   readonly podName: string;
   readonly namespace: string;
   readonly labels: ReadonlyMap<string, string>;
-  /** The image as the pod's spec names it, or otherwise as the runtime names it. It is empty if neither is known. */
+  /**
+   * The image as the runtime names it. If the runtime names none, or another repository than the pod's spec does, the
+   * agent uses the name from the spec once it has read the pod. The value is empty if neither name is known.
+   */
   readonly image: string;
   /** The value of the container's environment variable `PATH`, if the runtime reports it. */
   readonly searchPath?: string;
@@ -48,7 +51,7 @@ export interface ContainerFacts {
    * undefined if there are none, and `unknown` if the environment is too large or has not been reported yet.
    */
   readonly credentials?: ContainerCredentials | 'unknown' | undefined;
-  /** Set if this agent bound the container before the container's entrypoint ran. */
+  /** Set if this agent bound the container during the runtime's StartContainer call, before the entrypoint ran. */
   readonly boundAtStart?: true;
   /** The workload of the container's pod. Until the pod's owners have been read, it is guessed from the pod's name. */
   readonly workload: PodWorkload | Workload;
@@ -104,7 +107,8 @@ export interface ContainerPolicy {
   readonly policyId: number;
   /**
    * Whether the policy has rules for this container. It is false if the policy restricts the container only through
-   * `unlistedContainers: deny`, which covers the containers for which the policy has no rules.
+   * `unlistedContainers: deny`, which covers the containers for which the policy has no rules. It is also false while
+   * the container is not bound to any rules of the policy, for example because the policy is not loaded.
    */
   readonly listed: boolean;
 }
@@ -117,7 +121,10 @@ export interface ContainerPolicy {
 export interface BoundContainer
   extends ContainerFacts, Pick<ContainerPolicy, 'slot' | 'generation' | 'policyId'> {
   readonly state: ContainerState;
-  /** The policies that apply to the container, in this order: its own policy, its namespace's, and the cluster's. */
+  /**
+   * The policies that apply to the container. The order is its own policy, its namespace's, the cluster policy and the
+   * trial, except after a failed binding, when the policies that the container had before come first.
+   */
   readonly policies: readonly ContainerPolicy[];
   /** Whether the container's execs are recorded for a proposal. A container with a policy can be learned too. */
   readonly isLearned: boolean;
@@ -129,7 +136,8 @@ export interface BoundContainer
 
 /**
  * Whether a policy counts as a container's own policy. That is the policy that the pod's label names (`named`), or the
- * policy that the namespace provides for pods without such a label (`default`).
+ * policy that the namespace provides for pods without such a label (`default`). The default also applies to a container
+ * that the policy in the label does not restrict.
  */
 export function isOwnRole(role: PolicyRole): boolean {
   return role === 'named' || role === 'default';

@@ -1,6 +1,9 @@
 /** Collects the components that have been started, and stops them in reverse order. */
 export interface StopStack {
-  /** Registers a started component. If `stop` takes longer than `timeoutMs`, the next component is stopped anyway. */
+  /**
+   * Registers a started component. If `stop` takes longer than `timeoutMs` plus what is left of the stack's
+   * `reserveMs`, the next component is stopped anyway.
+   */
   add(name: string, timeoutMs: number, stop: () => Promise<void>): void;
   /** Stops all components added since the last call, even if some fail. Never rejects. */
   stop(): Promise<void>;

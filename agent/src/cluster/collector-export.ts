@@ -11,7 +11,8 @@ import { VIOLATION_SCOPE, withLegacyAttributes } from '../violations/violation-e
 const EXPORT_STOP_MS = 700;
 
 /**
- * Starts the OTLP export of violations. Returns undefined if a setting is invalid, so that the agent still enforces.
+ * Starts the OTLP export of violations. An invalid setting does not make it reject, so that the agent still enforces.
+ * Returns undefined if such a setting has disabled the export.
  */
 export async function openExport(
   { options, log, metrics, stops }: RunContext,

@@ -26,8 +26,8 @@ export interface ConfirmedPolicies {
   readonly setUnloaded: (key: string, state: PolicyState | undefined) => void;
   /**
    * If `isWithheld` is true, the agent stops telling the controller that this node enforces the policy's current
-   * version. If it is false, the agent resumes. This is needed while a container's workload or image is unknown,
-   * because the agent then cannot tell which of the policy's exceptions apply.
+   * version. If it is false, the agent resumes. This is needed while the agent has failed to read a pod from the API
+   * server, or must read the pod again, because the pod's containers may then have the wrong exceptions.
    */
   readonly withhold: (key: string, isWithheld: boolean) => void;
 }
@@ -42,8 +42,8 @@ export function createConfirmedPolicies(parts: {
   const unloaded = new Map<string, PolicyState>();
   const withheld = new Set<string>();
   /**
-   * For each policy, by `namespace/name`, the number of loads and removals that are in progress. If the policy applies
-   * to pods without a policy label, the operation is counted a second time, under the key `namespace`.
+   * For each policy, by `namespace/name`, the number of loads and removals that are in progress. If the policy can
+   * apply to pods whose label does not name it, the operation is counted a second time, under the key `namespace`.
    */
   const changing = new Map<string, number>();
   /**

@@ -1,9 +1,9 @@
 // Finds the workload and the image of each container through the API server. The runtime does not know a pod's owners,
 // and may spell an image differently from the pod's spec.
 //
-// Each pod is read once, in the background, when the runtime first mentions it. Until then, the workload is guessed
-// from the pod's name, and the runtime's name of the image is used. A failed request is retried, and meanwhile the
-// agent does not confirm the policies that may depend on the answer. The results are stored, so that the next agent
+// Each pod is read in the background when the runtime first mentions it. Until the answer arrives, the workload is
+// guessed from the pod's name, and the runtime's name of the image is used. A failed request is retried, and meanwhile
+// the agent does not confirm the policies that may depend on the answer. The results are stored, so that the next agent
 // starts with them.
 import { provisionalWorkload } from '@runtime-enforcer/api/resources/pod-workload';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
@@ -50,8 +50,9 @@ export interface ContainerIdentitiesOptions {
   readonly onChange: (containerIds: readonly string[]) => Promise<void>;
   /**
    * If `isWithheld` is true, the agent stops telling the controller that this node enforces the policy. If it is false,
-   * the agent resumes. This is needed until every pod of the policy's namespace has been read from the API server,
-   * because until then the agent may apply the wrong exceptions to a pod.
+   * the agent resumes. The confirmation is withheld while the read of a pod in the policy's namespace has failed, or
+   * while such a pod must be read again, because the pod may then have the wrong exceptions. A pod whose first read is
+   * still in progress does not withhold it.
    */
   readonly withholdConfirmation: (policyKey: string, isWithheld: boolean) => void;
   readonly isBound: (containerId: string) => boolean;
@@ -116,8 +117,8 @@ export class ContainerIdentities implements IdentitySource {
       known = pod.addContainer(containerId, containerName, image);
       if (known.image === undefined) this.#pods.read(pod);
       else if (known.image !== image) this.#storeSoon();
-      // The pod's spec and the runtime use the same name for the image. So there is no hurry to write that name to the
-      // state file: the next agent would get it from the runtime anyway.
+      // The agent keeps the runtime's name for the image. So there is no hurry to write that name to the state file:
+      // the next agent would get it from the runtime anyway.
       else this.#isStoreDue = true;
     }
     return {

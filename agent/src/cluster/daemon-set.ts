@@ -3,7 +3,7 @@
 // Asking for the DaemonSet at exit can be too late, because uninstalling also deletes the agent's permissions. A watch
 // that is already open keeps working. But a watch of the DaemonSet would send each step of a rollout to every node. So
 // the agent watches its Service, which a rollout does not change and Helm deletes first. It watches the DaemonSet only
-// if there is no such Service.
+// once that Service is missing or deleted, or the API server has forbidden the watch of the Service.
 //
 // Answers and events can be late, and can arrive in any order. A missing answer alone never counts as a deletion.
 
@@ -100,7 +100,8 @@ export class OwnDaemonSet {
 
   /**
    * Finds out whether the DaemonSet still exists. It repeats the request until the API server answers, the watches show
-   * the deletion, or `deadline` aborts. Never rejects.
+   * the deletion, or `deadline` aborts. If the agent has not yet read its own pod, which names the DaemonSet, the
+   * result is `unknown` at once. Never rejects.
    */
   async state(deadline: AbortSignal): Promise<DaemonSetState> {
     const { client, ownPod } = this.#parts;

@@ -23,23 +23,25 @@ import { ReportedContainers } from './reported-containers.ts';
 
 export interface HandoverTimings {
   /**
-   * How long a new agent waits for a good moment to take over from the running agent. A moment is good if no container
-   * that needs a policy is starting. This wait does not delay any pod.
+   * How long a new agent waits for a good moment to take over from the running agent. A moment is good if none of the
+   * starting containers is one that must not start unchecked. This wait does not delay any pod.
    */
   readonly watchMs: number;
   /**
-   * If containers that need a policy are still starting after `watchMs`, the new agent rejects further ones for up to
-   * this long, so that the starts in progress can finish. Then it takes over from the running agent in any case.
+   * If containers that must not start unchecked are still starting after `watchMs`, the new agent rejects further ones
+   * for up to this long, so that the starts in progress can finish. Then it takes over from the running agent in any
+   * case.
    */
   readonly drainMs: number;
   /**
-   * While a new agent takes over from the running agent, it delays its replies to the container runtime. This is the
-   * limit for the total delay, as a multiple of the runtime's request timeout. The runtime sends one event at a time,
-   * so without a limit every pod of the node would keep waiting.
+   * While a new agent takes over from the running agent, it delays its replies to the container runtime. It stops
+   * delaying them after this multiple of the runtime's request timeout. The runtime sends one event at a time, so
+   * without a limit every pod of the node would keep waiting. The limit does not apply to the start of a container that
+   * must not start unchecked.
    */
   readonly delayTimeouts: number;
   /**
-   * While a new agent takes over from the running agent, it keeps containers that need a policy from starting. If it
+   * While a new agent takes over from the running agent, it blocks the containers that must not start unchecked. If it
    * has not taken over after this time, it disconnects from the runtime, so that those containers are not blocked
    * forever.
    */
@@ -54,8 +56,9 @@ const TIMINGS: HandoverTimings = { watchMs: 60_000, drainMs: 15_000, delayTimeou
  */
 const CREATION_DELAY_SHARE = 0.6;
 /**
- * How often a new agent checks whether any container that needs a policy is still starting. Waiting for events of the
- * runtime is not enough: no event arrives when a policy is edited, or when a created container never starts.
+ * How often a new agent checks whether any container that must not start unchecked is still starting. Waiting for
+ * events of the runtime is not enough: no event arrives when a policy is edited, or when a created container never
+ * starts.
  */
 const CHECK_AGAIN_MS = 250;
 const REPLACED = 'the agent of this node is being replaced, and cannot check the container yet';
@@ -94,8 +97,9 @@ export class HandoverConnection {
    */
   #changed = Promise.withResolvers<undefined>();
   /**
-   * When this agent began to wait for a good moment to take over from the running agent. A moment is good if no
-   * container that needs a policy is starting. The time is reset when the agent reconnects to the runtime.
+   * When this agent began to wait for a good moment to take over from the running agent. A moment is good if none of
+   * the starting containers is one that must not start unchecked. The time is reset when the agent reconnects to the
+   * runtime.
    */
   #waitStartMs = 0;
   #delayUntilMs = 0;
@@ -126,10 +130,10 @@ export class HandoverConnection {
   }
 
   /**
-   * Connects to the runtime, and waits until no container that needs a policy is starting. Then it begins to delay the
-   * runtime's events, so that this agent can safely take over from the running agent. Call it once. It never rejects.
-   * @param owned aborts when this agent has the node's lock. The previous agent has then stopped, so the wait ends at
-   *   once.
+   * Connects to the runtime, and waits until none of the starting containers is one that must not start unchecked, but
+   * no longer than `watchMs` plus `drainMs` after connecting. Then it begins to delay the runtime's events, so that
+   * this agent can safely take over from the running agent. Call it once. It never rejects.
+   * @param owned aborts when this agent has the node's lock or has stopped trying to get it. The wait then ends.
    */
   async holdWhenQuiet(owned: AbortSignal): Promise<void> {
     const { policies, plugin } = this.#parts;
@@ -157,7 +161,8 @@ export class HandoverConnection {
     }
     owned.removeEventListener('abort', wake);
     // Do not await anything between the loop above and `#hold`, which begins to delay new containers. The loop has
-    // waited until no container that needs a policy is starting, and the runtime could create one during an await.
+    // waited for the starts of the containers that must not start unchecked, and the runtime could create another such
+    // container during an await.
     if (!this.#isClosed()) this.#hold(performance.now() - this.#waitStartMs);
   }
 
@@ -359,9 +364,9 @@ export class HandoverConnection {
     // Record the container as running even if the agent rejects its start below. CRI-O starts a rejected container
     // anyway, so the agent must bind it later. containerd reports it as stopped, which removes the record again.
     this.#reported.addRunning(pod, container);
-    // This agent cannot bind containers yet, so it rejects the start of a container that needs a policy. Normally it
-    // has already rejected the container's creation. This case remains for containers that were created before the
-    // agent began to delay events.
+    // This agent cannot bind containers yet, so it rejects the start of a container that must not run unchecked.
+    // Normally it has already rejected the container's creation. This case remains for containers that were created
+    // before the agent began to delay events.
     if (this.isHolding && policies.isProtected(pod, container)) throw this.#refuse(pod, container, REPLACED);
   }
 

@@ -1,5 +1,5 @@
-// Keeps a copy on the node's disk of the policies that apply to pods without a policy label, such as cluster policies.
-// If an agent starts while the API server is unavailable, it enforces those copies.
+// Keeps a copy on the node's disk of the policies that apply to pods although no pod label names them, such as cluster
+// policies. If an agent starts while the API server is unavailable, it enforces those copies.
 
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';

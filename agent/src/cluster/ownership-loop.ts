@@ -179,8 +179,8 @@ export function createOwnershipLoop(parts: {
       // Close the runtime connection that this agent made in order to take over from the previous agent. Normally a
       // component has adopted and closed it by now, but not if this agent stops right after the takeover.
       await succession.disconnect();
-      // If a component failed to stop, keep the lock until the process exits, so that two agents never write at the
-      // same time.
+      // If a component failed to stop, it may still be writing. So keep the lock until the process exits, or the next
+      // agent could write at the same time. After the termination signal, the lock is released in any case.
       if (problems.length === 0 || termination.aborted) ownership.release();
     };
     const endOnce = (): Promise<void> => (ending ??= end());

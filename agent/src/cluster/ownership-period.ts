@@ -150,7 +150,7 @@ async function openViolationsFile({ stops }: OwnerPeriod, { options, log, metric
 
 /**
  * Runs the agent after `agent release`: it still owns the node and serves the violation log to the controller, but
- * enforces nothing. Resolves after `agent resume`.
+ * enforces nothing. Resolves after `agent resume`, or when this agent exits or hands the node to another agent.
  */
 export async function waitReleased(
   term: OwnerPeriod,

@@ -121,7 +121,8 @@ export function createPodNotices(parts: {
   };
 
   /**
-   * For each container whose problem was reported, by container ID, the time at which its Event must be written again.
+   * The containers that were reported as refused or as not enforceable, by container ID. The value is the time at which
+   * the container's Event must be written again, if the container is then in the state `notEnforceable`.
    */
   const renewAt = new Map<string, number>();
   const noteNotEnforceable = (container: BoundContainer): void => {

@@ -1,6 +1,6 @@
 // Loads the policies from the API server into the kernel, and removes those that are deleted or no longer needed. If a
-// policy for a whole namespace is being replaced by another, the old policy stays until the new one is loaded.
-// Otherwise the namespace's containers would be unchecked in between.
+// policy for a whole namespace is being replaced by another, the old policy stays until the agent has tried to load the
+// new one. Otherwise the namespace's containers would be unchecked in between.
 
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -24,10 +24,10 @@ interface PolicyLoadQueueParts {
   readonly applier: PolicyApplier;
   /**
    * Returns the policies that apply to a namespace's pods although no pod label names them, such as a cluster policy.
-   * Returns an empty list if this node has no pod in the namespace.
+   * Returns an empty list unless this node has a pod in the namespace, or had one recently.
    */
   readonly neededIn: (namespace: string) => readonly ListedPolicy[];
-  /** Called when a policy has been loaded into the kernel, or marked as invalid. */
+  /** Called when the attempt to load a policy has ended, even if it failed, or when a policy was marked as invalid. */
   readonly onApplied: (key: string) => void;
   readonly onIdle: () => void;
   readonly log: Logger;
@@ -40,12 +40,12 @@ export class PolicyLoadQueue {
   readonly #parts: PolicyLoadQueueParts;
   /** For each policy, by `namespace/name`, the latest valid version that the agent has passed to the kernel. */
   readonly #accepted = new Map<string, WorkloadPolicy>();
-  /** The `namespace/name` of each policy that this queue has either loaded into the kernel or marked as invalid. */
+  /** The `namespace/name` of each policy that this queue has tried to load into the kernel or marked as invalid. */
   readonly #applied = new Set<string>();
   /**
    * The `namespace/name` of each policy whose update or removal is postponed. Such a policy used to apply to a whole
-   * namespace, and another policy will replace it. It stays in the kernel until that replacement is loaded, so that no
-   * container is unchecked in between.
+   * namespace, and another policy will replace it. It stays in the kernel until the agent has tried to load that
+   * replacement, so that no container is unchecked in between.
    */
   readonly #postponed = new Set<string>();
 

@@ -69,7 +69,7 @@ export class PolicyNeeds {
 
   /**
    * Returns the policies that apply to a namespace's pods although no pod label names them, such as a cluster policy.
-   * Returns an empty list if this node has no pod in the namespace.
+   * Returns an empty list unless this node has a pod in the namespace, or had one recently.
    */
   neededIn(namespace: string): readonly ListedPolicy[] {
     return this.#namespaces.has(namespace) ? this.selectionOf(namespace) : [];

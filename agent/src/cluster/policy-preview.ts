@@ -77,7 +77,8 @@ export function startPolicyPreview(parts: {
 
 /**
  * Returns a pod without its policy label, so that the policy which the label names is not fetched. That policy is not
- * needed here, because a pod with the label must never start unchecked, whatever its policy says.
+ * needed here, because the containers of a pod with the label are refused whatever the policy says, unless
+ * `NRI_FAILOPEN` or `POLICY_FAILOPEN` lets them start.
  */
 function withoutNamedPolicy({ namespace, labels, annotations }: NriPodSandbox): PolicyUser {
   const others = new Map(labels);

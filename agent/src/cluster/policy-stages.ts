@@ -1,5 +1,6 @@
-// Tracks how far the agent has got with fetching each policy. A policy is in exactly one stage, and only `transition`
-// changes it. A policy returns to `idle` from any stage when it is deleted or no longer needed.
+// Tracks how far the agent has got with fetching each policy. A policy is in exactly one stage, and apart from
+// `restore` at the agent's start, only `transition` changes the stage. A policy returns to `idle` from any stage when
+// it is deleted or no longer needed.
 //
 // A "row" is the short form of a policy that the watch of all policies delivers (see `listed-policy.ts`).
 

@@ -346,7 +346,8 @@ export class PolicyWatch implements PolicySource {
 
   /**
    * Handles a new list of all policies from the API server. A policy in the stage `ahead` was fetched in a version that
-   * the watch had not shown yet. The new list has caught up with that version, so the policy moves to `fetched`.
+   * the watch had not shown yet. Such a policy now moves to `fetched`, so that it is fetched again if the new list
+   * shows another version.
    */
   #onListed(isOlder: boolean): void {
     if (isOlder) this.#onEtcdRestored();
@@ -428,8 +429,9 @@ export class PolicyWatch implements PolicySource {
   }
 
   /**
-   * Fetches a policy if the API server has a new version of it, or unloads it if it was deleted. If the policy was
-   * deleted and created again, the previous version stays in force until the new one is fetched.
+   * Fetches a policy if the API server has a new version of it, provided that the node needs the policy or has an older
+   * copy. Unloads the policy if it was deleted. If the policy was deleted and created again, the previous version stays
+   * in force until the new one is fetched.
    */
   #reconcilePolicy(key: string): void {
     const row = this.#rows.get(key);

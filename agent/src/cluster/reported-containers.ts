@@ -1,5 +1,6 @@
 // Keeps the list of a node's pods and containers for a new agent that does not own the node yet. It stores only the
-// latest state and no queue of events, so its size is bounded by what runs on the node.
+// latest state and no queue of events. A container is dropped when it stops, whereas a pod stays until the next
+// `reset`.
 
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 

@@ -1,8 +1,9 @@
 // Decides the order in which the agent fetches policies from the API server.
 //
-// A request is urgent if a container waits for the policy, and is then sent at once. All other requests run in the
-// background, a few at a time. Namespaces take turns, with one background request each. If a request is slow, the next
-// one starts without waiting for it, up to higher limits that keep some connections free.
+// A request is urgent if a container waits for the policy, and is then sent at once, up to a limit for each namespace.
+// All other requests run in the background, a few at a time. Namespaces take turns, with one background request each.
+// If a request is slow, the next one starts without waiting for it, up to higher limits that keep some connections
+// free.
 
 /**
  * The largest number of background requests for policies that run at once. A request that has taken longer than
@@ -20,7 +21,8 @@ const MAX_SHARED = 10;
 const MAX_BACKGROUND = 20;
 /**
  * The largest number of urgent requests that one namespace may have open. A request is urgent if a starting container
- * waits for the policy. One container needs at most five policies, so all its requests fit.
+ * waits for the policy. For one container, the agent normally requests at most five policies: the one in the pod's
+ * label, the namespace's default, its policy for all pods, the cluster policy and the trial.
  */
 const MAX_URGENT_OF_NAMESPACE = 6;
 

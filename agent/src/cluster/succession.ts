@@ -43,7 +43,7 @@ export class Succession {
   /**
    * Prepares this agent to take over from the running agent: it lists the policies and connects to the container
    * runtime. Resolves when this agent may ask for the takeover.
-   * @param owned aborts when this agent has the node's lock, which ends the preparation early
+   * @param owned aborts when this agent has the node's lock or has stopped trying to get it, which ends the preparation
    * @param onWait receives the reason why the agent is not ready yet
    */
   async prepare(owned: AbortSignal, onWait: (sentence: string) => void): Promise<void> {

@@ -44,7 +44,10 @@ const READY_V8_FLAGS = '--use-osr';
  */
 const LOADED_V8_FLAGS = '--heap-growing-percent=100';
 
-/** Runs the agent until SIGTERM or SIGINT and returns the exit code. Rejects if it cannot start. */
+/**
+ * Runs the agent until SIGTERM or SIGINT and returns the exit code. Rejects if the agent cannot start, or if it fails
+ * later, for example because a component does not stop during a handover.
+ */
 export async function runAgent(
   options: RunOptions,
   findFit: typeof probeSupportedNode = probeSupportedNode,

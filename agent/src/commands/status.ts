@@ -8,8 +8,8 @@ import { inspectNode } from '../kernel/load/node-control.ts';
 import { CommandError } from '../base/command-error.ts';
 
 /**
- * Implements `agent status`: returns the status of the running agent as text or JSON. If no agent is running, throws a
- * CommandError that says what the kernel still enforces.
+ * Implements `agent status`: returns the status of the running agent as text or JSON. If no agent listens on the status
+ * socket, for example because none is running, it throws a CommandError that says what the kernel still enforces.
  */
 export async function agentStatus(stateDirectory: string, format: 'text' | 'json'): Promise<string> {
   const status = await requestStatus(stateDirectory);

@@ -93,7 +93,8 @@ export class BindingTable {
 
   /**
    * Changes a container's state after an event, such as the choice of its policies, and writes the new state to the BPF
-   * maps. Throws if a write fails.
+   * maps. Throws if a write fails, if the `containers` map is full, or if the namespace would take too much of that
+   * map.
    */
   apply(facts: ContainerFacts, event: ContainerEvent): TrackedContainer {
     const previous = this.#tracked.get(facts.containerId);

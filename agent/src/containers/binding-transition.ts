@@ -32,7 +32,10 @@ export type ChosenPolicy = BoundPolicy &
 /** The state of a container, and the policies that it is bound to. */
 export interface ContainerBinding {
   readonly state: ContainerState;
-  /** The container's policies, in this order: its own policy, its namespace's, and the cluster's. */
+  /**
+   * The container's policies. The order is its own policy, its namespace's, the cluster policy and the trial, except
+   * after a failed binding, when the policies that the container had before come first.
+   */
   readonly policies: readonly BoundPolicy[];
   readonly problem?: string;
   readonly isPending?: true;
@@ -143,7 +146,8 @@ function bindTo(current: CurrentBinding, { policies: chosen, wasRefused }: Chose
 
 /**
  * Returns the policy to which the container should be bound, which is usually `policy`. If `policy` is not loaded into
- * the kernel, it returns the earlier version or the predecessor from `inForce`, so that the container stays restricted.
+ * the kernel, it returns the earlier version or the predecessor from `inForce`, if there is one, so that the container
+ * stays restricted.
  */
 function policyToBind(
   policy: ChosenPolicy,
@@ -224,8 +228,8 @@ export function isSandboxed({ state, policies, isPending }: ContainerBinding): b
 }
 
 /**
- * Whether two policies would replace each other on a container. A container has at most one policy of each of these
- * levels:
+ * Whether two policies would replace each other on a container. At most one policy of each of these levels is enforced
+ * on a container:
  * - its own policy, which the pod's label names or the namespace provides for pods without a label
  * - the policy for all pods of its namespace
  * - the cluster policy

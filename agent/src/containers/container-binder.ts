@@ -13,7 +13,8 @@ export class PolicyNotReadyError extends Error {
   readonly policy: string;
   /**
    * Why the policy is not loaded: no policy has that name (`unknown`), no policy can have that name (`invalid`), or
-   * loading it has failed (`failed`).
+   * loading it has failed (`failed`). `failed` also stands for a loaded policy that the container cannot use now, for
+   * example because no policy ID is free.
    */
   readonly problem: 'unknown' | 'invalid' | 'failed';
 
@@ -112,8 +113,9 @@ export interface ContainerBinder {
    * anyway. The denial lasts until the container's policy can be enforced. A container whose policies are already
    * enforced is not changed.
    *
-   * Resolves with false if the kernel cannot identify the container, which would then run unchecked. It never rejects,
-   * and does not wait for {@link bind}.
+   * Resolves with false if the execs cannot be denied, for example because the kernel cannot identify the container or
+   * a write to the BPF maps fails. The container may then run unchecked. The call never rejects, and it also does not
+   * wait for a running {@link bind}.
    */
   refuse(pod: NriPodSandbox, container: NriContainer): Promise<boolean>;
   /**
@@ -164,8 +166,9 @@ export interface ContainerBinder {
   containers(): Iterable<BoundContainer>;
   container(containerId: string): BoundContainer | undefined;
   /**
-   * Registers a listener that is called synchronously whenever a container's map entries are replaced by new ones. It
-   * receives the container as it was before, and must not throw.
+   * Registers a listener that is called synchronously whenever a container's map entries are replaced by new ones, or
+   * are removed because the container no longer needs any. The listener receives the container as it was before, and
+   * must not throw.
    */
   onReplaced(listener: (previous: BoundContainer) => void): void;
   /**

@@ -211,7 +211,10 @@ export class ContainerSlots {
     await Promise.allSettled(this.#releasing);
   }
 
-  /** Whether the BPF maps still hold exactly what the agent wrote for this container. */
+  /**
+   * Whether the BPF maps still hold the entries that the agent wrote for this container's policies, and the entry in
+   * the `cgroups` map. The entry in the map of mount namespaces is checked only if the container's cgroup is unknown.
+   */
   holds(slot: Slot): boolean {
     const entries = this.#expectedEntries.get(slot) ?? this.#entriesOf(slot);
     this.#expectedEntries.set(slot, entries);
@@ -342,7 +345,8 @@ export class ContainerSlots {
 
   /**
    * Returns the entries by which the eBPF program looks a container up: one in the map of mount namespaces, and one in
-   * the map of cgroups. They must be written in this order.
+   * the map of cgroups. They must be written in this order. An entry is left out if its key is unknown, or is the
+   * host's mount namespace.
    */
   #indexesOf({ slot, cgroupId, mountNamespace }: Slot): readonly MapEntry[] {
     const indexes: MapEntry[] = [];

@@ -28,8 +28,8 @@ import type { Slot } from './slot-entry.ts';
 
 export interface ConvergenceParts extends BindingTableParts {
   /**
-   * The cgroups that the previous agent had bound. When this agent binds their containers, it does not report that they
-   * ran unchecked, because the kernel has been checking them all along.
+   * The cgroups that the previous agent had bound or refused. When this agent binds their containers, it does not
+   * report that they ran unchecked, because the kernel has been checking them all along.
    */
   readonly boundBefore?: ReadonlyMap<bigint, PreviousCgroupState>;
 }

@@ -58,8 +58,8 @@ export function findStartingProcess(directory: string, pid: number): ContainerPr
 }
 
 /**
- * Finds the first process of a running container. The result has the `pid` 0 if that process has ended. Rejects if the
- * cgroup cannot be read.
+ * Finds the first process of a running container. The result has the `pid` 0 if that process has ended, or is no longer
+ * in the container's cgroup or below it. Rejects if the cgroup exists but cannot be read.
  */
 export async function findRunningProcess(directory: string, pid: number): Promise<ContainerProcess> {
   const { pids } = await processesBelow(directory);

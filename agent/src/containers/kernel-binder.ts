@@ -1,5 +1,5 @@
-// Binds the containers of the node to their policies. The operations on one container run one after the other, and use
-// `Convergence` to write to the BPF maps what differs.
+// Binds the containers of the node to their policies. Except for `refuse`, the operations on one container run one
+// after the other. They use `Convergence` to write to the BPF maps what differs.
 //
 // Four types describe a container:
 // - `ContainerFacts` is what the runtime and the node show of the container.
@@ -174,7 +174,7 @@ export class KernelBinder implements ContainerBinder {
       const container = reported.get(containerId);
       // In two cases the runtime's list does not show whether a container has ended, so look at its processes:
       // - The container is not listed. Runtimes leave out containers whose state they do not know.
-      // - The container is listed as created. It may have started since the list was made.
+      // - The container is listed as created, without a process. It may have started since the list was made.
       const isUncertain = container === undefined || (container.state === 'created' && container.pid === 0);
       const hasEnded = isUncertain
         ? await this.hasEnded(containerId).catch(() => false)
