@@ -47,7 +47,7 @@ export function bindingLabel({ cgroupId, slot }: ReportedBinding): string {
 }
 
 function cgroupDifference({ cgroupId, presentCgroupId }: ReportedContainer): Difference[] {
-  // The cgroup id is 0 for a container that is neither enforced nor learned, because the agent does not look it up.
+  // The cgroup id is 0 if the agent did not find the container's cgroup, or had no need to look it up.
   if (cgroupId === 0n || cgroupId === presentCgroupId) return [];
   const node = presentCgroupId === 0n ? 'none' : String(presentCgroupId);
   return [{ kind: 'kernel-field', field: 'cgroup id', agent: String(cgroupId), node }];
@@ -87,8 +87,8 @@ function fieldDifferences(container: ReportedContainer, binding: ReportedBinding
       slotsText(binding.further),
     ],
   ];
-  // Compare `learning` only in these two states. A container that waits for its policy to load still has the entry that
-  // the previous agent wrote.
+  // Compare `learning` only in these two states. A container that waits for its policy to load can still have the entry
+  // that the previous agent wrote.
   if (container.state === 'enforced' || container.state === 'learning')
     fields.push(['learning', String(container.state === 'learning'), String(binding.learning)]);
   return fields

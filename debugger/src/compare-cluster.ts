@@ -54,9 +54,10 @@ export interface ComparisonOptions {
 
 /**
  * Compares what each agent knows with the API server and with its node's kernel. If there are differences, it compares
- * again after a short wait, and returns only the differences that persist.
+ * again after a short wait, and leaves out the transient differences, as {@link persistentReport} describes.
  *
- * @throws ApiError or ConnectionError if the pods or the nodes of the cluster cannot be listed
+ * @throws ApiError or ConnectionError if listing the pods, the nodes or the policies fails. A missing permission or CRD
+ * for the policies is tolerated.
  */
 export async function compareCluster(parts: ComparisonOptions): Promise<ClusterReport> {
   const { signal, recheckDelayMs = RECHECK_DELAY_MS } = parts;
@@ -138,8 +139,9 @@ function isAgent({ labels, phase }: ClusterPod, selector: LabelSelector): boolea
 }
 
 /**
- * Reads the state of the first of a node's agents that answers. During an upgrade a node has two agents, so it tries
- * agents that are not being deleted first, and among those the newest. Returns undefined if the node has no agent.
+ * Reads the state of the first of a node's agents that answers. During an upgrade a node can have two agents, so the
+ * function tries agents that are not being deleted first, and among those the newest. Returns undefined if the node has
+ * no agent.
  */
 async function queryAgents(
   agents: readonly ClusterPod[],

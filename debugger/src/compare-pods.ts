@@ -86,8 +86,8 @@ function containerDifferences(pod: ClusterPod, cached: ReportedPod): Difference[
         ['container name', name, container.name],
         ['policy', defaultPolicy ?? policyOf(pod), container.policyName],
       ];
-      // Skip a container whose start the agent refused, or that runs on a separate kernel. The node's kernel holds no
-      // policies for such a container.
+      // Skip a container whose start the agent refused, or that the agent could not bind, for example because it runs
+      // on a separate kernel. The node's kernel holds none of the policies of such a container.
       if (container.state !== 'refused' && (container.state !== 'notEnforceable' || container.slot !== 0))
         fields.push([
           'policies for all pods',

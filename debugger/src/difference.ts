@@ -38,7 +38,8 @@ export interface Difference {
   readonly field?: string;
   /**
    * The value in the API server. The next three fields hold the value in the agent, in the BPF maps, and in the node's
-   * cgroup directory. Only the places that were compared have a value.
+   * cgroup directory. Only the places that were compared have a value. For the kind `kernel-untold`, `agent` holds an
+   * error message instead, and for `agent-omitted` a count.
    */
   readonly cluster?: string;
   readonly agent?: string;

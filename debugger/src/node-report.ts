@@ -68,7 +68,8 @@ export function isAligned({ reports }: ClusterReport): boolean {
 /**
  * Returns the later of two reports, without the differences that the earlier report did not have. Such differences can
  * be transient: the API server and the agents are read one after the other, and a container can start or end in
- * between. If the earlier comparison could not read a node's agent, all differences of that node are kept.
+ * between. A node keeps all its differences if the earlier run did not compare that node, or if its state is now
+ * `unexpected-agent-cache`.
  */
 export function persistentReport(earlier: ClusterReport, later: ClusterReport): ClusterReport {
   const before = new Map(earlier.reports.map((report) => [report.node, report]));

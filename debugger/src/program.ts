@@ -8,7 +8,7 @@ import { isAligned } from './node-report.ts';
 import type { DebuggerOptions } from './options.ts';
 import { reportJson, reportText } from './report.ts';
 
-/** The exit code of `--once` if the comparison found differences. */
+/** The exit code of `--once` if the comparison found differences, or if a node's agent is missing or unreadable. */
 const EXIT_DIFFERENCES = 3;
 
 export interface DebuggerOutput {

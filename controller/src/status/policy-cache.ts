@@ -90,8 +90,9 @@ export class PolicyCache {
 
   /**
    * If several policies of a namespace set `binding.namespaceDefault` or `binding.allPods`, only the oldest takes
-   * effect. For each of the two fields, this returns the name of the policy that takes effect instead of the given one,
-   * if any.
+   * effect. For `allPods`, the cluster policy's copy, its trial and the namespace's own policies are three separate
+   * groups, and the oldest of each takes effect. For each of the two fields, this returns the name of the policy that
+   * takes effect instead of the given one, if any.
    */
   supersedersOf({ policy }: KnownPolicy): Pick<StatusInput, 'supersededBy' | 'allPodsSupersededBy'> {
     if (policy === undefined || !isImplicit(policy)) return {};

@@ -2,7 +2,8 @@
 // status, and then reports to the agents which of their reports are stored. This file creates the parts that do that,
 // and passes each change of an agent, a node or a pod on to the parts that it affects.
 //
-// The loop is `starting` until its caches are synced and the agents have reported once. It writes nothing before that.
+// The loop is `starting` until its caches are synced and the agents have reported once. It writes nothing before that,
+// but it waits for the agents for at most `FIRST_REPORTS_MS`.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RepeatFilter } from '@runtime-enforcer/api/base/repeat-filter';
@@ -226,8 +227,9 @@ export class StatusLoop implements LeaderTask {
     await this.#policies.writer.watch.synced;
     if (this.#state !== 'stopped') fleet.start();
     await Promise.all([...this.#watches(), fleet].map(({ synced }) => synced));
-    // The loop waits until every agent has reported once and the nodes are listed. A status that is written earlier
-    // would list a node as lacking an agent, only because the node's agent or labels have not been read yet.
+    // The loop waits, for a limited time, until every agent has reported once and the nodes are listed. A status that
+    // is written earlier would list a node as lacking an agent, only because the node's agent or labels have not been
+    // read yet.
     const deadlineMs = performance.now() + FIRST_REPORTS_MS;
     const isReading = () => this.#state === 'starting' && (fleet.isConnecting() || exclusions.isLoading());
     while (isReading() && performance.now() < deadlineMs) await sleep(FIRST_REPORTS_POLL_MS);

@@ -146,7 +146,8 @@ function parsePart(part: Part, file: string, admit: (data: unknown) => void): re
 }
 
 /**
- * The YAML schema for `parseQuickly`. It is created on first use, so that JSON input does not load the YAML library.
+ * The YAML schema for `parseQuickly`. It is created on first use, because the bundled plugin loads js-yaml only when it
+ * is needed, and JSON input does not need it.
  */
 let schema: Schema | undefined;
 

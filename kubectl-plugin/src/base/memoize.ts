@@ -1,6 +1,6 @@
 /**
- * Returns a function that caches the result of `compute` for each key. Pass a WeakMap as `known` if the function lives
- * longer than its keys, so that they can be garbage-collected.
+ * Returns a function that caches the result of `compute` for each key, unless that result is undefined or null. Pass a
+ * WeakMap as `known` if the function lives longer than its keys, so that they can be garbage-collected.
  */
 export function memoize<Key, Result>(
   compute: (key: Key) => Result,

@@ -2,9 +2,10 @@
 // options that select the cluster, such as `--context`. A pasted command then acts on the same cluster, whatever the
 // current context is. The browser page loads this file too.
 //
-// `setClusterOptions` is called once, just before the command runs. So ask for a prefix when you build a message, not
-// at import time, and keep prefixes out of stored objects and exported files. The options are not inserted by searching
-// the output for commands, because a tenant's text can look like a command.
+// The plugin calls `setClusterOptions` just before the command runs, and the page calls it whenever new data arrives.
+// So ask for a prefix when you build a message, not at import time, and keep prefixes out of stored objects and
+// exported files. The options are not inserted by searching the output for commands, because a tenant's text can look
+// like a command.
 
 /** The options that select the user's cluster, for each program. They are already quoted for the shell. */
 export interface ClusterOptions {

@@ -13,7 +13,7 @@ const COMMAND =
   /^(?:kubectl (?:runtime-enforcer|annotate|apply|auth|cluster-info|config|create|delete|describe|edit|get|label|logs|patch|rollout|version|wait)(?: |$)|kubectl (?:(?:exec|debug) )?-|helm (?:install |upgrade |--kube))/;
 const PROGRAM = /^(?:kubectl|helm)\b/;
 const PATH = /(?:^|[^\w.-])\//;
-/** The names of the fields in our resources that hold shell commands or arguments. */
+/** The fields whose strings `keepWhole` remembers as a whole, because they are shell commands or arguments. */
 const TEXT_FIELDS = new Set(['arguments', 'allowedShellCommands']);
 /**
  * Matches a path or an argument that needs no protection from line wrapping, such as `/usr/bin/ls`. Such a text has no
@@ -96,8 +96,9 @@ export class Screen {
   }
 
   /**
-   * Wraps one line of prose, and never breaks a suggested command in it. If the command follows a colon, it is put on a
-   * line of its own. The command ends at the next semicolon or at the end of the text.
+   * Wraps one line of prose, and never breaks a suggested command in it. If the command follows a colon and no path
+   * comes before it, the command is put on a line of its own. The command ends at the next semicolon or at the end of
+   * the text.
    */
   #layOutProse(label: string, indented: string, width: number): string[] {
     const text = indented.slice(indentOf(indented).length);

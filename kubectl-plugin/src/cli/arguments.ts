@@ -48,7 +48,10 @@ function withImpliedCommand(args: readonly string[], root: CommandSpec): readonl
   return args.toSpliced(groupIndex + 1, 0, group.implied);
 }
 
-/** Returns `['policy', 'list']` for `help policy list` or `policy help list`, and undefined if no help is requested. */
+/**
+ * Returns `['policy', 'list']` for `help policy list` or `policy help list`, and undefined if the arguments have
+ * neither form.
+ */
 function askedHelp(args: readonly string[], root: CommandSpec): readonly string[] | undefined {
   const [first = '', second] = args;
   if (first === HELP) return args.slice(1);

@@ -92,7 +92,7 @@ export async function runProgram(
 /**
  * Keeps paths and shell commands from being split across lines when messages are wrapped to the terminal's width. To
  * tell `screen` which texts those are, this function passes it the command's operands. The returned context also passes
- * it every response of the API server.
+ * it the API server's response to each request, but not the events of a watch.
  */
 function withUserTexts(
   context: CommandContext,

@@ -1,6 +1,6 @@
 // This file sorts the commands into the three lists of the main help page: everyday commands, further commands, and
-// older commands that are kept for scripts. Each command is in exactly one list. Listing a command such as `protect`
-// also covers its subcommands.
+// older commands that are kept for scripts. The page shows the older commands only with `--all`. Each command is in
+// exactly one list. Listing a command such as `protect` also covers those of its subcommands that no list names.
 
 /** The commands that cover the everyday jobs. The top page of the help lists them first. */
 export const EVERYDAY: readonly string[] = [
@@ -30,8 +30,8 @@ export const EXPERT: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * The commands that are kept only for existing scripts, each with its replacement. Hints and examples must not suggest
- * them.
+ * The commands that are kept only for existing scripts, each with its replacement if it has one. Hints and examples
+ * must not suggest them.
  */
 export const OLDER: Readonly<Record<string, string | undefined>> = {
   'protect-namespace': 'protect namespace',

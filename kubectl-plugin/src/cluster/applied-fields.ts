@@ -1,7 +1,7 @@
 // This file records the plugin's changes to a policy as if they came from the tool that applies the policy's file, such
 // as Argo CD or `kubectl apply`. The next version of that file can then change or remove them.
-// - A server-side apply neither changes nor removes a field that has another owner in `managedFields`. So the plugin
-// makes the tool the owner of the fields that it changed.
+// - A server-side apply does not remove a field that has another owner in `managedFields`, and changes such a field
+// only if it forces conflicts. So the plugin makes the tool the owner of the fields that it changed.
 // - A client-side apply restores the fields that the file has, such as the list of exceptions, and leaves other fields
 // alone. Rules that the plugin added would then stay without their exceptions. So the plugin writes those rules into
 // the last-applied-configuration annotation, which makes the next apply remove them too.
@@ -77,7 +77,8 @@ export function readAppliedFile(object: Stored): Json | undefined {
 /**
  * Returns the policy with the fields at `paths` copied into its last-applied-configuration annotation. The next
  * client-side `kubectl apply` then treats those fields as its own, and removes them if they are missing from the
- * applied file. If the policy was never applied, the annotation is created.
+ * applied file. If the policy was never applied, the annotation is created. The policy is returned unchanged if it is
+ * applied server-side and has no such annotation, or if the last applied file has neither rules nor exceptions.
  */
 export function withLastApplied(object: Stored, paths: readonly FieldPath[]): KubeObject {
   let applied = readLastApplied(object);
@@ -170,7 +171,8 @@ export function withPassedFields(
  * Finds the client that maintains the policy's container rules by server-side apply, and returns its item of
  * `managedFields`. A client that applies only other fields, such as the mode, does not count.
  * If several clients qualify, a tool such as Argo CD is preferred to `kubectl`, so that one manual apply does not
- * displace the tool. Otherwise the client with the latest apply is chosen.
+ * displace the tool. Among equals, the client with the latest apply is chosen. Returns undefined if no client
+ * qualifies, or if only `kubectl` does and a client-side apply has followed.
  */
 export function findApplier(object: Stored): FieldsEntry | undefined {
   const appliers = (object.metadata.managedFields ?? []).filter((entry) => {
@@ -188,7 +190,8 @@ export function findApplier(object: Stored): FieldsEntry | undefined {
 /**
  * Returns whether the policy's most recent apply was a client-side apply. This is read from the field manager that owns
  * the last-applied-configuration annotation. `kubectl apply --server-side` becomes the owner of that annotation, and a
- * later client-side apply becomes its owner again.
+ * later client-side apply becomes its owner again. A tool such as Argo CD that has written the policy without a
+ * server-side apply also counts as applying it on the client side.
  */
 function isAppliedOnClient({ metadata }: Stored): boolean {
   const keys = ['f:metadata', 'f:annotations', `f:${LAST_APPLIED}`];
@@ -247,7 +250,7 @@ function withValue(object: Json, [field = '', ...rest]: FieldPath, value: unknow
 
 /**
  * Returns whether a client-side or server-side apply has set the field. If so, the next apply removes the field when
- * the file no longer has it.
+ * the file no longer has it, unless that apply is server-side and the field has a second owner.
  */
 export function isAppliedField(object: Stored, path: FieldPath): boolean {
   if (valueAt(readLastApplied(object) ?? {}, path) !== undefined) return true;

@@ -8,11 +8,14 @@ import type { Terminal } from '../base/terminal.ts';
 export interface CommandContext {
   readonly terminal: Terminal;
   readonly flags: KubeFlags;
-  /** Returns the connection to the API server, which is created on first use and closed when the command ends. */
+  /** Creates a connection to the API server. Each call creates a new one, and all are closed when the command ends. */
   readonly connect: () => Promise<Connection>;
   /** Returns the current time by the API server's clock. Before the first response, it uses the local clock. */
   readonly now: () => Date;
-  /** Returns a signal that SIGINT and SIGTERM abort. After this call, those signals no longer end the process. */
+  /**
+   * Returns a signal that SIGINT and SIGTERM abort. After this call, the first SIGINT or SIGTERM no longer ends the
+   * process, but a repeat of the same signal does.
+   */
   readonly interruption: () => AbortSignal;
 }
 

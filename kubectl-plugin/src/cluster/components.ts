@@ -127,8 +127,8 @@ function compareControllers(one: Pod, other: Pod): number {
 }
 
 /**
- * The namespaces in the chart value `admission.exemptNamespaces`, to which no cluster policy applies. During an
- * upgrade, the controller's pods can have different lists.
+ * The namespaces in the chart value `admission.exemptNamespaces`. A cluster policy applies to such a namespace only if
+ * its selector lists the namespace by name. During an upgrade, the controller's pods can have different lists.
  */
 interface ExemptNamespaces {
   /** The namespaces that every controller pod exempts. */
@@ -138,9 +138,9 @@ interface ExemptNamespaces {
 }
 
 /**
- * Returns the namespaces to which no cluster policy applies, as given by the controller's `--exempt-namespaces`.
- * `byAll` has the namespaces that every controller pod exempts, and `byAny` those that at least one pod exempts. Both
- * lists are empty if the user may not list the controller's pods.
+ * Returns the namespaces that cluster policies leave out by default, as given by the controller's
+ * `--exempt-namespaces`. `byAll` has the namespaces that every controller pod exempts, and `byAny` those that at least
+ * one pod exempts. Both lists are empty if the user may not list the controller's pods.
  */
 export async function findExemptNamespaces(client: ApiClient): Promise<ExemptNamespaces> {
   const pods = (await findComponents(client).catch(ignoreForbidden))?.controller ?? [];

@@ -1,5 +1,5 @@
 // This file connects a command to the API server. It sets up TLS, the proxy, the login and impersonation, and handles
-// timeouts and retries as kubectl does.
+// timeouts and retries. Unlike in kubectl, a request has a timeout even without `--request-timeout`.
 import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
@@ -52,7 +52,10 @@ export interface ConnectionOptions {
   readonly interactive: boolean;
 }
 
-/** Creates the API client without sending a request. Throws the errors of {@link resolveTarget}. */
+/**
+ * Creates the API client without sending a request. Throws if the kubeconfig cannot be read, if the kubeconfig or a
+ * flag is invalid, or if an `oidc` token needs to be refreshed.
+ */
 export function connect(options: ConnectionOptions): Connection {
   // The HTTP client undici has a parser in WebAssembly, which V8 optimizes in the background. Node would wait for that
   // work before it exits, so these flags turn the optimization off.

@@ -148,7 +148,7 @@ export function isOfHelm({ metadata }: Stored): boolean {
 
 /**
  * Returns the lines of the YAML file that the user should commit for a policy. The YAML modules are imported on demand,
- * because every command with a connection loads this file.
+ * because many commands load this file and never print YAML.
  */
 export async function toFileLines(policy: Stored): Promise<readonly Verbatim[]> {
   const [{ yamlText }, { toExported }] = await Promise.all([
@@ -182,8 +182,8 @@ export function withoutTracking<T extends Stored>(object: T): T {
 }
 
 /**
- * Returns a diff of two specs as YAML. Its modules are imported on demand, because every command with a connection
- * loads this file.
+ * Returns a diff of two specs as YAML. The modules for that are imported on demand, because many commands load this
+ * file and never print a diff.
  */
 async function describeChange(before: unknown, after: unknown): Promise<readonly Verbatim[]> {
   const [{ yamlText }, { diffLines }] = await Promise.all([

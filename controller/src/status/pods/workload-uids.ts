@@ -12,7 +12,8 @@ type ReadWorkloadUid = (report: WorkloadReport, signal: AbortSignal) => Promise<
 
 export interface WorkloadUids {
   /**
-   * Returns the UID of a report's workload, or undefined if the workload was deleted or the controller may not read it.
+   * Returns the UID of a report's workload. Returns undefined if the workload was deleted, if the controller may not
+   * read it, or if its kind is neither Pod nor one of the known workload types.
    */
   readonly read: ReadWorkloadUid;
   /**

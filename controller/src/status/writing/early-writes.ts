@@ -1,8 +1,8 @@
 // The status of a policy is normally written at most once per update interval. This file writes it earlier for changes
 // that a user is waiting to see. There are two kinds of such early writes.
 //
-// A "requested" write is made for a new violation, for example. write-budget.ts limits these writes, and a workload
-// with a burst of violations uses up only its own share.
+// A "requested" write is made for a new violation, for example. write-budget.ts limits these writes, so that one
+// workload with a burst of violations cannot use up the whole budget of its namespace or of the cluster.
 //
 // A "reserved" write follows a change of the spec, because the plugin's commands wait until the status confirms their
 // change. It is made when all ready agents have loaded the change. If only exceptions have changed, one more write is
@@ -97,7 +97,8 @@ export class EarlyWrites {
    * If the limit is reached, the status is written at the usual time.
    * @param workload the workload whose violation causes the request. Each workload has its own limit. All requests
    *   without a workload share one limit per policy.
-   * @returns true if the status will be written soon and the workload has not reached its limit
+   * @returns true if this request has scheduled a write. If a write was already scheduled, the result says whether the
+   * workload is still below its limit.
    */
   request(policy: string, workload = ''): boolean {
     if (this.#options.intervalMs <= BATCH_MS) return false;

@@ -75,7 +75,7 @@ function newKindsOf(added: readonly ViolationRecord[], before: WorkloadPolicySta
   return [...byKind.values()];
 }
 
-/** Records an Event that describes the first of the violations, once on the policy and once on the violation's pod. */
+/** Records an Event that describes the first of the violations on the policy, and on its pod if that still exists. */
 function recordNewViolations(
   { events, pods }: EventParts,
   policy: KubeObject,

@@ -123,8 +123,9 @@ export class PolicyReconciler {
   }
 
   /**
-   * Queues a violation that an agent has reported. If the status does not show the violation yet, it also asks to write
-   * the status before the regular interval.
+   * Queues a violation that an agent has reported. If the violation is new and the status does not show it yet, the
+   * method also asks to write the status before the regular interval. For a repeat, see
+   * {@link EarlyWrites.requestForRepeat}.
    */
   add(entry: PendingEntry<ReportedViolation>): void {
     this.writer.add(entry);
@@ -243,8 +244,8 @@ export class PolicyReconciler {
 
   #hasStalePods(key: string): boolean {
     const known = this.cache.store.get(key);
-    // A status without a count of pods has never been written. Its first reconcile is queued anyway, and adds the
-    // count.
+    // If the status has no count of pods, this controller has not written the status yet. The policy's first reconcile
+    // is queued anyway, and adds the count.
     const stored = known && storedPods(known.object);
     if (known === undefined || stored === undefined) return false;
     const using = this.cache.podsUsing(this.#context.pods, key, known);
@@ -255,7 +256,8 @@ export class PolicyReconciler {
 
   /**
    * Returns whether a node has no agent and the policy's status does not list the node yet. Users who may not list the
-   * agents' pods can learn only from the status that their pods on that node are unprotected.
+   * agents' pods can learn only from the status that their pods on that node are unprotected. The result is false if
+   * the status already has more nodes that cannot have an agent than it can list.
    */
   #lacksNode({ object }: KnownPolicy, nodeName: string): boolean {
     if (this.#context.fleet.nodes().byName.has(nodeName)) return false;

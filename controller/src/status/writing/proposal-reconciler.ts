@@ -108,8 +108,8 @@ function hasHostFiles(proposal: KubeObject | undefined): boolean {
 
 /**
  * Sets `foreignRoot: Allow` in a proposal's spec for the containers that ran files of the host. Returns true if the
- * patch must be tried again later. That is the case if the proposal has changed meanwhile, or if some agent is too old
- * to know the field, because the field would make that agent stop learning the workload.
+ * patch must be tried again later. That is the case if the proposal has changed meanwhile, or if some agent is still
+ * being connected or is too old to know the field. The field would make such an old agent stop learning the workload.
  */
 async function allowHostFiles(
   { client, fleet }: StatusContext,

@@ -37,7 +37,10 @@ import type { StatusMetrics } from '../metrics/status-metrics.ts';
 const CONCURRENCY = 16;
 /** The longest time for which a reconcile is delayed, so that one write can also cover the changes that follow. */
 const MAX_BATCH_MS = 1_000;
-/** If a status cannot be written for this long, the violations or learned programs that wait for it are discarded. */
+/**
+ * If a status cannot be written for this long, the violations or learned programs that wait for it are discarded.
+ * Errors that affect every object, such as an outage of the API server, do not count.
+ */
 const PERMANENT_AFTER_MS = 300_000;
 /**
  * The reports that wait for a status are normally discarded after its writes have failed for `PERMANENT_AFTER_MS`. But
@@ -83,8 +86,9 @@ export interface StatusWriter<Cached, Value> {
   readonly pending: PendingEntries<Value>;
   enqueue(key: string): void;
   /**
-   * Reconciles a queued policy or proposal now, instead of at the end of its update interval. All violations or learned
-   * programs that are waiting for the object are written to its status.
+   * Reconciles a queued policy or proposal now, instead of at the end of its update interval. If more violations or
+   * learned programs are waiting than one write takes, further writes follow at once, and the returned promise does not
+   * wait for those.
    */
   readonly flush: WorkQueue['flush'];
   /**
@@ -97,7 +101,7 @@ export interface StatusWriter<Cached, Value> {
    * conflict, `compute` is called again with the current object. Finally, the agents' reports in `batches` are removed
    * from `pending`.
    * @returns the last result of `compute`, or undefined if the object was deleted
-   * @throws ApiError, ConnectionError or ContendedError, in which case the reports stay in `pending`
+   * @throws the error of the write or of `compute`, in which case the reports stay in `pending`
    */
   update<Result extends { readonly status: object | undefined }>(
     cached: KubeObject,

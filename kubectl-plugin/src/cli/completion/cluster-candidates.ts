@@ -18,7 +18,10 @@ import type { Candidate, Completable } from './command-line.ts';
 
 type ClusterSource = Exclude<CompletionSource, 'contexts' | 'clusters' | 'users' | 'files'>;
 
-/** Fetches the completion candidates that come from the cluster, such as policy names. It throws if a request fails. */
+/**
+ * Fetches the completion candidates that come from the cluster, such as policy names. It throws if a request fails,
+ * except that a kind of workload that cannot be listed is left out.
+ */
 export async function clusterCandidates(
   source: ClusterSource,
   { operands }: Pick<Completable, 'operands'>,

@@ -42,7 +42,7 @@ export function completable(words: readonly string[], root: CommandSpec): Comple
   if (!line.isAfterOptions && prefix.startsWith('-')) {
     const equals = prefix.indexOf('=');
     const option = equals < 0 ? undefined : findOption(line.command, prefix.slice(0, equals));
-    // Shells split words at "=", so only the value is completed.
+    // For `--option=VALUE`, the candidates are only the values, as with the cobra library that kubectl uses.
     if (option !== undefined) return { ...given, prefix: prefix.slice(equals + 1), ...valueOf(option) };
     return { ...given, candidates: optionCandidates(line.command, line.usedOptions) };
   }

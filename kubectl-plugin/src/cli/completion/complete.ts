@@ -1,5 +1,5 @@
-// This file implements shell completion. kubectl runs the plugin with `__complete` and the typed words, and expects the
-// answer in the format of the cobra library.
+// This file implements shell completion. kubectl runs the script that the command `completion` prints, and that script
+// runs the plugin with `__complete` and the typed words. kubectl expects the answer in the format of the cobra library.
 import type { KubeFlags } from '../../cluster/kube-flags.ts';
 import type { CommandContext } from '../../cluster/command-context.ts';
 import { isPlainWord } from '../../output/shell-word.ts';
@@ -17,8 +17,8 @@ const MAX_CANDIDATES = 1_000;
 const SPECIAL = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
 /**
- * Implements cobra's completion protocol: one `candidate<TAB>description` per line, then a directive. Any
- * error results in no candidates.
+ * Implements cobra's completion protocol: one `candidate<TAB>description` per line, then a directive. If the cluster or
+ * the kubeconfig cannot be read, the candidates from there are left out without an error message.
  */
 export async function complete(
   words: readonly string[],
