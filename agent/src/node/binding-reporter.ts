@@ -8,7 +8,8 @@ import type { LateContainer, ReconcileReport } from '../containers/container-bin
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 
 /**
- * The callbacks through which the rest of the agent learns what happened to containers. They must not throw or reject.
+ * The callbacks through which the rest of the agent learns what happened to containers. They must not throw, and only
+ * `onReconciled` may reject.
  */
 export interface RuntimeEvents {
   /**

@@ -1,7 +1,7 @@
 // Decides what the agent waits for before it binds a container, and for how long. The agent always needs the
-// container's policies. If a policy has exceptions or allows the files of init containers, the agent must also get the
-// pod from the API server. The pod shows the workload, the images, and when the init containers ran. Without that
-// information, the kernel would deny programs that the policy allows.
+// container's policies. If a policy has exceptions for workloads or images, or allows the files of init containers, the
+// agent must also get the pod from the API server. The pod shows the workload, the images, and when the init containers
+// ran. Without that information, the kernel would deny programs that the policy allows.
 
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -21,9 +21,9 @@ import type { PolicySource } from './policy-source.ts';
 
 /**
  * The fraction of the time for the reply to CreateContainer that the agent may spend waiting until it is ready. Ready
- * means that the pod's policies are loaded and the node's running containers are bound. If that takes longer, the agent
- * answers with an error, so that the kubelet creates the container again later. Otherwise StartContainer would have to
- * wait for the same things, and could time out.
+ * means that the pod's policies are loaded and the node's running containers are bound. If that takes longer and the
+ * container may not start unbound, the agent answers with an error, so that the kubelet creates the container again
+ * later. Otherwise StartContainer would have to wait for the same things, and could time out.
  */
 const READY_SHARE = 0.85;
 /**

@@ -31,7 +31,7 @@ import { forEachPaced } from '../base/pacer.ts';
  * directory. If it can watch the directory, it scans the cgroups at most this long after a new log has appeared.
  */
 const POLL_MS = 500;
-/** The delay before the first scan of the cgroups. By then, a working runtime has sent its list of containers. */
+/** The delay before the first scan of the cgroups. By then, the runtime has usually sent its containers. */
 const FIRST_POLL_MS = 1_000;
 /**
  * How often the agent checks its list of containers against the cgroups and the BPF maps, to remove containers that
@@ -66,7 +66,8 @@ export interface PodFacts {
 }
 
 /**
- * Reads the pod of a container. Resolves with undefined if the pod does not exist, and rejects if the request fails.
+ * Reads the pod of a container from the API server, or in a standalone agent from the pods that were saved on the node.
+ * Resolves with undefined if the pod is not found there, and rejects if the request fails.
  */
 export type ReadPod = (names: ContainerNames, signal: AbortSignal) => Promise<PodFacts | undefined>;
 
@@ -427,8 +428,8 @@ export class ContainerWatch {
     containerId: string,
   ): Promise<{ readonly pod: NriPodSandbox; readonly image: string } | undefined> {
     const known = this.#pods.get(names.podUid);
-    // If the image is unknown, leave it empty. The container is bound again when its pod has been read from the API
-    // server.
+    // If the image is unknown, leave it empty. In a cluster, the container is bound again when its pod has been read
+    // from the API server.
     if (known !== undefined) return { pod: known, image: this.#created.get(containerId)?.image ?? '' };
     const facts = await this.#parts.podSource.readPod?.(names, this.#stopping.signal);
     if (facts === undefined) return undefined;

@@ -37,7 +37,7 @@ export interface HandoverSocket {
  * @param refuse returns the reason to refuse a new agent, if there is one
  * @param predecessors returns the pods of this agent and of the agents that owned the node before it
  * @param handOver stops this agent's work and releases the lock, and is called at most once. Its argument `taken`
- * resolves when the new agent has acquired the lock or has given up.
+ * resolves when the new agent has acquired the lock or has given up, or at the latest `TAKE_MS` after the release.
  */
 export function createHandoverSocket(parts: {
   path: string;

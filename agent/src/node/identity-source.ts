@@ -21,7 +21,8 @@ export interface IdentitySource {
    */
   isProvisional(pod: PodNames): boolean;
   /**
-   * Reads these pods, and waits until their workloads and images are known, but for at most `limitMs`. Never rejects.
+   * Reads these pods, and waits until their workloads and images are known, but for at most `limitMs`. It does not wait
+   * for a pod whose latest read has failed. Never rejects.
    */
   awaitPods(pods: readonly PodNames[], limitMs: number): Promise<void>;
 }

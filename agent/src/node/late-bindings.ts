@@ -49,8 +49,8 @@ export class LateBindings {
 
   /**
    * Reports a running container that the agent has bound after loading a policy. The container counts as bound late if
-   * that policy should have applied from the container's start. It does not count if, for example, a cluster policy was
-   * created while the container was running.
+   * its pod's label names that policy. Another policy, such as a cluster policy, counts only if it is older than the
+   * container and the starting agent is still loading its first policies.
    */
   onPolicyLoaded(container: LateContainer): void {
     const { containerId, policies, latePolicies, wasLateOrInherited = false } = container;

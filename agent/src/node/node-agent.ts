@@ -266,9 +266,9 @@ export class NodeAgent {
   }
 
   /**
-   * Called when the agent has bound the running containers, and activates the eBPF program. If this agent had to create
-   * new BPF maps, the activation first waits until the policies are loaded into those maps. Meanwhile the previous
-   * agent's program keeps enforcing them.
+   * Called when the agent has bound the running containers, and activates the eBPF program. If this agent has created
+   * new BPF maps and could not copy all containers into them, the activation first waits until the policies are loaded.
+   * Meanwhile the previous agent's program stays in force.
    */
   async #onReconciled(): Promise<void> {
     const { kernel, policies, log, metrics } = this.#parts;

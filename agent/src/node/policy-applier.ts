@@ -20,7 +20,10 @@ export interface PolicyApplier {
   apply(policy: WorkloadPolicy, origin: object): Promise<void>;
   /** Records that the latest version of a policy is invalid. The previous version stays in force. */
   reject(key: string, message: string, origin: object): Promise<void>;
-  /** Removes a policy that was deleted. Running containers whose pod names the policy keep their last allow-list. */
+  /**
+   * Removes a policy that was deleted, or that the node no longer needs. Running containers whose pod names the policy
+   * keep their last allow-list.
+   */
   remove(key: string): Promise<void>;
 }
 

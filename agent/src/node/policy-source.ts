@@ -2,7 +2,8 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 
 /**
  * Whether a policy exists. `not known` means that the policies have not been listed yet. An object with `problem` means
- * that the policy exists, but is invalid or could not be read.
+ * that the policy exists, but is invalid or could not be read. If the agent still has an earlier valid version of such
+ * a policy, the value is `exists` instead.
  */
 export type PolicyExistence = 'exists' | 'missing' | 'not known' | { readonly problem: string };
 
@@ -55,10 +56,13 @@ export interface PolicySource {
    * that succeeded. The field is absent if all policies are loaded before the agent connects to the runtime.
    */
   readonly complete?: Promise<void>;
-  /** Returns the latest valid version of a policy, if the policy is loaded. */
+  /**
+   * Returns the latest valid version of a policy that the agent has, or undefined if there is none. The kernel may not
+   * enforce that version, because loading it can be in progress or can have failed.
+   */
   policy(key: string): WorkloadPolicy | undefined;
   existence(key: string): PolicyExistence;
   unreadIn(namespace: string): readonly UnreadPolicy[];
-  /** Whether the proposal `namespace/name` has become a policy. */
+  /** Whether the namespace has a policy that was promoted from this proposal, or that has the proposal's name. */
   isPromoted(namespace: string, proposal: string): boolean;
 }

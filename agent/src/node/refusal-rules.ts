@@ -60,8 +60,8 @@ export class RefusalRules {
 
   /**
    * Returns a policy in protect mode that applies to the pod's namespace, but that the agent has not fetched yet. Such
-   * a policy keeps the pod's containers from starting. Static pods and pods on the host network always get undefined,
-   * because a node needs those pods in order to become ready.
+   * a policy keeps the pod's containers from starting, unless `NRI_FAILOPEN` is true. Static pods and pods on the host
+   * network always get undefined, because a node may need those pods in order to become ready.
    */
   unreadProtection(pod: NriPodSandbox, container: NriContainer): UnreadPolicy | undefined {
     if (isStaticPod(pod.annotations) || pod.hostNetwork === true || container.hostNetwork === true)

@@ -1,5 +1,6 @@
 // Reads and writes the file `released` in the state directory. `agent release` creates it and `agent resume` removes
-// it. While the file exists, no agent enforces policies on the node.
+// it. While the file exists, a starting agent waits and enforces nothing. In a cluster, a running agent also stops its
+// work when the file appears. The file itself does not detach the eBPF program, which `agent release` does separately.
 
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,7 +17,7 @@ const NAME = 'released';
 const POLL_MS = 1_000;
 const FALLBACK_MS = 60_000;
 
-/** The file that disables enforcement on a node from `agent release` until `agent resume`. */
+/** The file that keeps agents from enabling enforcement on a node, from `agent release` until `agent resume`. */
 export interface ReleaseFile {
   /** When enforcement was disabled, as an RFC 3339 time. It is empty if the file does not say. */
   readonly since: string;

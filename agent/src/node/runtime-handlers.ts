@@ -1,6 +1,8 @@
 // Decides for each container whether it may start. If the container's policy cannot be enforced, the agent "refuses"
 // the container: it answers the runtime's CreateContainer or StartContainer call with an error. `NRI_FAILOPEN` and
-// `POLICY_FAILOPEN` let such containers start instead. This file also unbinds the containers that have ended.
+// `POLICY_FAILOPEN` let such containers start instead. A policy that the pod's label does not name leads to a refusal
+// only in protect mode, and never for a static pod or a pod on the host network. This file also unbinds the containers
+// that have ended.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PolicySelection, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
@@ -48,7 +50,8 @@ interface Obstacle {
 
 /**
  * The pauses between the checks of whether a stopped container has ended. Some runtimes send StopContainer before the
- * last process has exited. If it still runs after the last check, RemoveContainer unbinds it.
+ * last process has exited. If the container still runs after the last check, it is unbound later, by RemoveContainer or
+ * by the periodic check in `container-watch.ts`.
  */
 const ENDED_PAUSES_MS = [0, 50, 250, 1_000, 5_000];
 
@@ -283,8 +286,8 @@ class StartGate {
   }
 
   /**
-   * Reports a container that could not be bound. The container starts anyway, because none of its policies may keep it
-   * from starting.
+   * Reports a container that could not be bound. The container starts anyway, because none of the policies that could
+   * not be enforced may keep it from starting.
    */
   #reportUnbindable(
     pod: NriPodSandbox,

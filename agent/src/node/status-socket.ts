@@ -81,7 +81,7 @@ export async function listenPrivately(
 
 /**
  * Asks the running agent for its status. Returns undefined if no agent is listening, and rejects with a
- * {@link CommandError} if the answer is invalid.
+ * {@link CommandError} for any other failure, such as a timeout or an invalid answer.
  */
 export async function requestStatus(stateDirectory: string): Promise<unknown> {
   const path = join(stateDirectory, SOCKET_NAME);

@@ -21,7 +21,7 @@ const SYNCHRONIZE_SHARE = 0.4;
  */
 const DECISION_SHARE = 0.15;
 
-/** The request timeout of runtimes before NRI 0.8, which do not send their timeout in Configure. */
+/** NRI's default request timeout. The agent assumes it for older runtimes, which do not send theirs in Configure. */
 export const DEFAULT_REQUEST_TIMEOUT_MS = 2_000;
 
 const MAX_REQUEST_TIMEOUT_MS = 600_000;

@@ -1,6 +1,7 @@
 // Reads the environment variables of a container from an NRI message, without creating an object for each variable. The
-// kubelet adds seven variables for each Service to every container, so one Synchronize can hold a million variables.
-// Creating a buffer for each of them would take most of the time that the runtime allows for the reply.
+// kubelet gives a container at least seven variables for each Service with a cluster IP in its namespace, so one
+// Synchronize can hold a million variables. Creating a buffer for each of them would take most of the time that the
+// runtime allows for the reply.
 
 import { CredentialCandidates, isSearchPath } from '@runtime-enforcer/api/credentials/credential-candidates';
 import protobuf from 'protobufjs/light.js';

@@ -18,7 +18,8 @@ export class ContainerRefusedError extends Error {
 export interface NriHandlers {
   /**
    * Receives all pods and containers of the node, once for each connection. Starts, stops and removals of containers
-   * wait until it has ended. If it rejects, the plugin connects again.
+   * wait until it has ended, but a start waits only until its `deadline` aborts. If `synchronize` rejects, the plugin
+   * connects again.
    */
   synchronize(
     pods: readonly NriPodSandbox[],

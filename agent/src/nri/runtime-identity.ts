@@ -17,7 +17,7 @@ const HANG_UP_MS = 500;
  * Asks the container runtime for its name and version. It registers as a plugin, reads both values from the runtime's
  * Configure call, and answers that call with an error, so that no container start is delayed.
  *
- * @returns undefined if the runtime does not respond in time
+ * @returns undefined if the runtime does not respond in time, refuses the plugin, hangs up or sends invalid data
  * @throws NriSocketError if the socket is unreachable
  */
 export async function readRuntimeIdentity(

@@ -170,7 +170,8 @@ export class NriSession {
     const watched = this.#reportIfOverdue(work, state, this.#budgetOf(call));
     // Reply before the runtime's timeout, even if the containers are not bound yet. After a late reply, the runtime
     // would close the connection, and the same would happen on every new connection. An early reply is safe, because
-    // the agent handles later container events only after the binding has ended.
+    // later starts, stops and removals wait for the binding. If a start cannot wait that long, the handler decides at
+    // the deadline whether the container may start unbound.
     if (await endsWithin(budgetMs, Promise.allSettled([watched]))) await watched;
     return EMPTY;
   }

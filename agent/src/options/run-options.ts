@@ -20,7 +20,10 @@ const EXIT_ACTIONS = ['keep', 'release'] as const;
 const MIN_CAPACITY = 1_024;
 const MAX_CAPACITY = 16_777_216;
 
-/** The default of `--data-dir`. Unlike the default state directory in /run, it survives a reboot. */
+/**
+ * The default of `--data-dir` if `--state-dir` is not given either. Unlike the default state directory in /run, it
+ * survives a reboot.
+ */
 const DATA_DIRECTORY = '/var/lib/runtime-enforcer';
 
 export const STANDALONE_FLAGS = {

@@ -54,7 +54,8 @@ export class InitHistory {
    */
   #isRounded = false;
   /**
-   * The containers of the current sandbox by name, each with its start time, or with infinity if it has not started.
+   * The containers of the current sandbox by name, each with its start time, or with infinity if no start was recorded.
+   * Starts are no longer recorded once they cannot affect `initFiles: Allow`.
    */
   readonly #containers = new Map<string, number>();
 

@@ -15,7 +15,7 @@ const MAX_CONTAINERS = 128;
  * - `new`: the first read has not ended.
  * - `current`: the workload is known, or the pod does not exist.
  * - `stale`: the exceptions of a policy now name another workload than before, so the pod is read again.
- * - `failed`: the latest read failed, and is retried. Nothing waits for such a pod.
+ * - `failed`: the latest read failed, and is retried. The agent does not wait for this pod's workload and images.
  * - `rebinding`: a stale or failed pod has been read, and its containers are being bound again.
  */
 type Phase = 'new' | 'current' | 'stale' | 'failed' | 'rebinding';
@@ -88,7 +88,10 @@ export class KnownPod {
     return this.#state.phase;
   }
 
-  /** The pod's workload. It is undefined until the pod has been read, and also if the pod does not exist. */
+  /**
+   * The pod's workload. It is undefined until a read has found the pod, or until the workload has been restored from
+   * the previous agent. It stays set if a later read finds that the pod no longer exists.
+   */
   get workload(): PodWorkload | undefined {
     return this.#answer?.workload;
   }

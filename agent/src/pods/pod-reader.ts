@@ -1,5 +1,6 @@
 // Gets single pods and their owners from the API server, to learn what the container runtime does not know. Agents have
-// no permission to list these objects. Owners are cached briefly, because the replicas of a workload start together.
+// no permission to list these objects across the cluster. Owners are cached briefly, because the replicas of a workload
+// start together.
 
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
@@ -57,8 +58,8 @@ export interface Pod extends OwnedPod {
   /** The images in the pod's spec, by container name. */
   readonly images: ReadonlyMap<string, string>;
   /**
-   * The programs that each container's exec probes and lifecycle hooks start. It is undefined if the pod names a
-   * policy, because such a pod is not learned.
+   * The programs that each container's exec probes and lifecycle hooks start. It is undefined if the pod has the policy
+   * label, even with an empty value, because such a pod is not learned.
    */
   readonly commands: ReadonlyMap<string, readonly string[]> | undefined;
   readonly initLayout: InitLayout;

@@ -35,9 +35,9 @@ interface Rejection {
   /**
    * Why the pod is not learned.
    * - `bare`: the pod has no controller, or is a static pod.
-   * - `bound`: the pod names a policy.
+   * - `bound`: the pod has the policy label, even if its value is empty.
    * - `deleted`: the pod no longer exists.
-   * - `unsupported`: there are no proposals for the kind of the pod's controller.
+   * - `unsupported`: there are no proposals for the kind of the pod's controller, or of that controller's owner.
    * - `forged`: the owner that the pod names does not exist, or does not select the pod.
    * - `orphaned`: the pod's ReplicaSet has lost its Deployment.
    */

@@ -210,8 +210,8 @@ export function createAllowLists(
 
 /**
  * Returns a key that is the same for equal allow-lists. It consists of the allow-list's hash and its number of entries.
- * The hash alone is not enough, because it leaves out the names of shells that the agent adds to an allow-list. An
- * allow-list that another agent version wrote can therefore have the same hash but other entries.
+ * The hash alone is not enough, because it leaves out the names of those shells that later releases added to the known
+ * shells. An allow-list that another agent version wrote can therefore have the same hash but other entries.
  */
 function contentKey(digest: string, entries: ArrayLike<unknown>): string {
   return `${digest} ${entries.length}`;

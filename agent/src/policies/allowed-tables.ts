@@ -62,7 +62,7 @@ export interface ListEntries extends ListPaths {
 export interface AllowedTables {
   /**
    * Writes the entries of an allow-list, and checks that they are in the maps. On failure, removes what was written and
-   * rejects with a {@link TableFullError} or a NativeError.
+   * rejects, usually with a {@link TableFullError} or a NativeError.
    */
   add(list: ListEntries): Promise<void>;
   /**

@@ -1,6 +1,6 @@
 // Takes over the policies and allow-lists that the previous agent process left in the kernel. The BPF maps store only
 // numeric policy IDs, and no names. An ID therefore stays "unclaimed" until the agent binds a container that uses the
-// ID, and learns the policy's name from that container's pod.
+// ID, and finds the policy's name from the label or the namespace of that container's pod.
 
 import {
   displayExecutable,
@@ -36,8 +36,8 @@ export interface Inheritance {
   claimed(policyId: number, rule: PolicyRule): void;
   /**
    * Forgets the policy IDs that the previous agent left in the kernel, except those in `kept`. If no container was
-   * found that uses a forgotten ID, the ID and its allow-list are also removed from the kernel. Returns whether
-   * anything was removed from the kernel. Rejects with a NativeError.
+   * found that uses a forgotten ID, the ID is also removed from the kernel, and so is its allow-list unless something
+   * else uses that list. Returns whether any ID was removed from the kernel. Rejects with a NativeError.
    */
   drop(kept: ReadonlySet<number>): Promise<boolean>;
 }

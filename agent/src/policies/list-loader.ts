@@ -84,8 +84,8 @@ export function createListLoader(
     const rankOf = ({ namespace, isManaged }: PolicyEntry, more = 0): number =>
       isManaged ? 0 : (held.get(namespace) ?? 0) + more;
     // `ranks` orders the allow-lists for eviction, with the highest rank first. The rank is the number of map entries
-    // that the allow-list's namespace has, or -1 if the allow-list must not be evicted. An allow-list that several
-    // policies share gets the lowest of their ranks.
+    // that the allow-list's namespace has. It is 0 for a cluster policy, and -1 if the allow-list must not be evicted.
+    // An allow-list that several policies share gets the lowest of their ranks.
     const ranks = new Map<AllowList, number>();
     for (const each of all) {
       const rank = each === entry || entries.inUse.has(each) ? -1 : rankOf(each);
