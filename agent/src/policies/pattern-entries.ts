@@ -19,7 +19,7 @@ import {
 // directory that has no wildcards. For example, `/opt/engine-*/run` begins with the directory /opt. The "shape" of the
 // pattern says where the wildcards are in the rest. The BPF program needs the shape in order to look a path up.
 //
-// In the strings of this file, each character stands for one byte.
+// In the encoded strings of this file, such as `TableEntry.text`, each character stands for one byte.
 
 const STORED_STAR = '\0/';
 const DIRECTORY_HASH_MULTIPLIER = 0x9e3779b97f4a7c15n;

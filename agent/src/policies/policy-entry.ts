@@ -57,7 +57,8 @@ export interface PolicyEntry {
   obstacle?: Error | undefined;
   /**
    * The spec that the kernel enforces. It differs from `spec` during an edit, and after an edit that failed to load. It
-   * is undefined for a policy inherited from the previous agent, because the BPF maps do not store the spec.
+   * is undefined until this agent has loaded a version of the policy. That includes a policy inherited from the
+   * previous agent, because the BPF maps do not store the spec.
    */
   specInForce?: WorkloadPolicySpec | undefined;
   phase: PolicyPhase;
@@ -89,15 +90,18 @@ export class CapacityError extends Error {
 }
 
 /**
- * The state of all policies on this node. Code that changes a policy must run inside {@link serialized}, so that two
- * changes of one policy never overlap. The only change that may happen outside it is that a container stops using the
- * policy.
+ * The state of all policies on this node. Updates and loads of a policy must run inside {@link serialized}, so that
+ * they never overlap. Some synchronous changes happen outside that queue, and so can happen while a load is waiting: a
+ * container starts or stops using a rule, an inherited policy ID is taken over, or an unused allow-list is evicted.
  */
 export class PolicyEntries {
   readonly states = new PolicyStateMap();
   /** The policies that a container of this node uses. */
   readonly inUse = new Set<PolicyEntry>();
-  /** The policies that failed to load but may succeed on a retry, each with the kind of its failure. */
+  /**
+   * The policies that failed to load, and that the agent retries. The value is `capacity` if there was no room, and
+   * `kernel` for any other error. A policy is not listed if it failed only because its latest version is invalid.
+   */
   readonly failed = new Map<PolicyEntry, 'capacity' | 'kernel'>();
   readonly #parts: PolicyEntriesParts;
   readonly #entries = new Map<string, PolicyEntry>();
@@ -398,8 +402,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Returns whether an allow-list has been removed from the kernel since the previous call. If so, a policy that did
-   * not fit into the BPF maps may fit now.
+   * Returns whether {@link releaseList} has removed an allow-list from the kernel since the previous call. If so, a
+   * policy that did not fit into the BPF maps may fit now.
    */
   takeRoom(): boolean {
     const hasRoom = this.#hasRoomAgain;

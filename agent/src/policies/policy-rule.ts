@@ -3,8 +3,9 @@
 // `policies` map.
 //
 // Containers share a rule only if they have the same name, workload and image repository, because no edit of the policy
-// can treat such containers differently. After an edit, the agent therefore only overwrites the rule's entry in the
-// `policies` map, and does not have to move a container to another rule.
+// can treat such containers differently. After an edit, the agent therefore usually only overwrites the rule's entry in
+// the `policies` map, and does not have to move a container to another rule. Containers that an older agent bound can
+// share a rule more widely; see the kind `shared` of `RuleScope`.
 import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { DEFAULT_RULES, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
@@ -40,14 +41,15 @@ export type RuleScope =
  * What the kernel enforces, or should enforce, on a group of containers: an allow-list, a mode, and flags such as
  * `drift: Deny`.
  *
- * Equal allow-lists are stored once, and are removed from the kernel when their reference count reaches zero. Each
- * `RuleVersion` counts as one reference, so code that discards a version must call `AllowLists.release` for its `list`.
+ * Equal allow-lists are stored once, and are removed from the kernel when their reference count reaches zero. A
+ * `PolicyRule` holds one reference for `wanted.list` and one for `current.list`, even if both fields hold the same
+ * version.
  */
 export interface RuleVersion {
   readonly list: AllowList;
   /**
-   * The `spec.mode` of the policy. An exception can give these containers another mode. That mode is in
-   * `settings.ownMode`, and takes precedence.
+   * The `spec.mode` of the policy, or the mode that the kernel had if the version was inherited. The container's own
+   * `mode` or an exception can set another mode. That mode is in `settings.ownMode`, and takes precedence.
    */
   readonly mode: PolicyMode;
   readonly settings: KernelSettings;
@@ -73,8 +75,8 @@ export interface PolicyRule {
   /** The version that is in force, or undefined while the rule is not loaded. */
   current: RuleVersion | undefined;
   /**
-   * The policy IDs under which this rule is stored in the `policies` map. The list is empty while no container uses the
-   * rule. It can hold several IDs, because running containers keep the IDs that the previous agent gave them.
+   * The policy IDs under which this rule is stored in the `policies` map. The list is normally empty while no container
+   * uses the rule. It can hold several IDs, because running containers keep the IDs that the previous agent gave them.
    */
   readonly ids: number[];
   /** The number of references that containers hold to this rule. */

@@ -3,16 +3,20 @@ import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules
 
 /**
  * The state of a policy on this node.
- * - `ready`: the policy is fully loaded.
+ * - `ready`: the policy is fully loaded, or it is not loaded because no pod on this node needs it (see `revision`).
  * - `failed`: the latest version is not loaded. A previous version, if there is one, stays in force.
- * - `retained`: the policy was deleted, but its containers keep their allow-lists until they end.
+ * - `retained`: the policy was deleted, but its containers keep their allow-lists until they end. A policy that the
+ *   previous agent left in the kernel also has this state until this agent receives the policy.
  */
 export interface PolicyState {
   readonly state: 'ready' | 'failed' | 'retained';
   readonly mode: PolicyMode;
   /** The reason why the state is `failed`. */
   readonly message?: string;
-  /** The number of paths and patterns in the loaded allow-lists, summed over all containers of the policy. */
+  /**
+   * The number of paths and patterns in the loaded allow-lists, summed over all containers of the policy. Paths that
+   * exceptions add are not counted.
+   */
   readonly paths: number;
   /**
    * A hash of the rules that the node has loaded for this policy (see `policyDigest`). Nodes that have loaded the same

@@ -203,8 +203,8 @@ export class PolicyTable {
     if (entry === undefined) return { kind: 'unknown' };
     const subject = { container, workload: pod.workload, image: pod.image };
     // If the kernel already has an allow-list for this container, return it at once, and do not wait for an update of
-    // the policy that may be in progress. That shortcut is not taken if the policy has exceptions for the container
-    // that are not in the kernel yet.
+    // the policy that may be in progress. That shortcut is not taken if the loaded rule was computed without any
+    // exceptions, although the policy now has exceptions for the container.
     const rule = entry.rules.of(subject) ?? this.#copyCommonRule(entry, subject);
     if (rule?.current !== undefined && !lacksExceptions(entry, rule.current, subject)) {
       const lookup = this.#lookUp(entry, subject, rule);
@@ -321,7 +321,7 @@ export class PolicyTable {
 
   /**
    * Corrects the end times of monitor mode in the kernel, if the wall clock has been changed. Returns whether any such
-   * end time exists, in which case the caller must keep calling this method. Throws a NativeError.
+   * end time exists, in which case the caller should call this method more often. Throws a NativeError.
    */
   followClock(): boolean {
     return this.#words.followClock();
@@ -387,7 +387,8 @@ export class PolicyTable {
 
   /**
    * Gives a new container the rules of the policy version that is still in force, after the latest version failed to
-   * load. Rejects if the BPF maps have no room for those rules.
+   * load. The container gets no rules if its namespace would exceed its share of the BPF maps. Rejects if loading the
+   * rules fails, for example because the maps are full.
    */
   async #loadPreviousRule(entry: PolicyEntry, rule: PolicyRule, subject: ExceptionSubject): Promise<void> {
     const { specInForce } = entry;

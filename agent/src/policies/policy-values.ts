@@ -53,8 +53,8 @@ export interface PolicyValues {
   /**
    * Declares that `settings` may be written to the kernel at any moment, as soon as a container needs `rule`. The agent
    * then keeps the BPF programs attached that those settings need, such as the one that checks libraries. If the
-   * settings have an end time, it also keeps watching for changes of the wall clock. Pass undefined to withdraw the
-   * declaration.
+   * settings have `monitorUntilMs`, the agent also checks more often for changes of the wall clock. Pass undefined to
+   * withdraw the declaration.
    */
   prepare(rule: object, settings: RuleSettings | undefined): void;
   /** Sets the allow-list, mode and flags of a policy ID in one atomic write. Throws a NativeError. */
@@ -201,8 +201,9 @@ export function createPolicyValues(
 }
 
 /**
- * Reads from the kernel which mode it applies to a policy ID now. Returns undefined if the ID is unused. It ignores the
- * label with which a single pod can ask for monitor mode.
+ * Reads from the kernel which mode a policy ID has now, including temporary monitor mode. Returns undefined if the ID
+ * is unused. It ignores what the policy ID does not decide: the label with which a single pod can ask for monitor mode,
+ * and the override that switches the whole node to monitor mode.
  */
 export function readModeInForce(
   { policies, monitorWindows }: Pick<KernelMaps, 'policies' | 'monitorWindows'>,

@@ -18,7 +18,11 @@ export interface RuleReference {
   readonly checksImage: boolean;
   /** Whether the current rules depend on the caller or the arguments of an exec. */
   readonly hasConditions: boolean;
-  /** Whether the container must be bound again, because the policy now has different rules for it. */
+  /**
+   * Whether the container must be bound again. An ordinary edit does not require that, because the agent overwrites the
+   * rule in place. It is required if the policy no longer has the rule, if the rule lacks the exceptions that now
+   * apply, or if the container shares an inherited policy ID whose rules no longer suit the container.
+   */
   readonly stale: boolean;
   /** Identifies the container name, workload and image for which this reference was acquired. */
   readonly subjectKey?: string;

@@ -101,7 +101,7 @@ async function importsOf(from: string, table: TomlTable): Promise<readonly strin
   return paths;
 }
 
-/** Lists the files below a drop-in directory, in the order in which CRI-O reads them. */
+/** Lists the files below a drop-in directory, sorted by path. Files beyond `MAX_FILES` are left out. */
 async function filesBelow(directory: string): Promise<readonly string[]> {
   const entries = await readdir(directory, { recursive: true, withFileTypes: true }).catch(() => []);
   return entries

@@ -13,7 +13,10 @@ export interface RuntimeFacts {
   readonly runtime: ContainerRuntime;
   readonly processes: RuntimeProcesses;
   readonly paths: ConfigurationPaths | undefined;
-  /** The runtime's settings. If they could not be read, this is undefined and `problem` has the reason. */
+  /**
+   * The runtime's settings. If they could not be read, this is undefined and `problem` has the reason. If the runtime
+   * is neither containerd nor CRI-O, or was not found, both fields are undefined.
+   */
   readonly configuration: RuntimeConfiguration | undefined;
   readonly problem: string | undefined;
   readonly nriSocketPath: string;

@@ -51,8 +51,8 @@ export async function findRuntimeProcesses(proc = '/proc'): Promise<RuntimeProce
 }
 
 /**
- * Reads a file in /proc, or returns an empty string if the process has ended. It uses the callback API, because the
- * file handle of the promise API doubles the cost of reading a small file.
+ * Reads a file in /proc. Returns an empty string if that fails, for example because the process has ended. It uses the
+ * callback API, because the file handle of the promise API doubles the cost of reading a small file.
  */
 async function readText(path: string): Promise<string> {
   return await new Promise((resolve) => {

@@ -10,7 +10,8 @@ const CRI_ANNOTATION = '"io.kubernetes.cri.';
 /**
  * Returns a message about the running containers that were not created through CRI, such as those of Docker. NRI does
  * not report them, so the agent does not check them. They are found through their `containerd-shim` or `conmon`
- * processes on the host. Returns undefined if there are no such containers.
+ * processes on the host. Returns undefined if there are no such containers, or if the mount namespace of process 1
+ * cannot be read.
  */
 export async function describeUnreportedContainers(proc = '/proc'): Promise<string | undefined> {
   const mountsOf = async (id: string) => await readlink(join(proc, id, 'ns/mnt')).catch(() => undefined);

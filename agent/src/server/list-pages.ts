@@ -38,7 +38,7 @@ function tokenParts(token: string, length: number): readonly string[] | undefine
   throw new InvalidRequestError(INVALID_TOKEN);
 }
 
-/** Returns the requested page of policies, sorted by name. */
+/** Returns the requested page of policies, sorted by `namespace/name`. */
 export function policyPage(
   states: ReadonlyMap<string, PolicyState>,
   { pageToken }: PolicyListRequest,

@@ -18,7 +18,10 @@ import { bindingPage, policyPage, podPage } from './list-pages.ts';
 import { createPolicyRevisions, type PolicyRevisions } from './policy-revisions.ts';
 import { acknowledge, type ReadableLog, streamReports, type WatchTimings } from './watch-stream.ts';
 
-/** The data that the gRPC API serves. It is read only when a client needs it. */
+/**
+ * The data that the gRPC API serves. The service follows the changes of `policies` from its creation, and reads the
+ * other data only when a client needs it.
+ */
 export interface ObserverSources {
   readonly node: () => NodeState;
   /** Returns the state of each policy on this node, by `namespace/name`. */

@@ -10,8 +10,9 @@
 // - `owners`: the agent finds a pod's workload through owner references. If a policy has an exception for a custom
 //   workload kind, the controller counts only such agents as ready.
 //
-// While an agent cannot read a pod from the API server, it cannot be sure which exceptions apply to that pod. It then
-// reports a digest of zeros for those policies of the pod's namespace that have exceptions for workloads or images.
+// While an agent cannot read a pod from the API server, it cannot be sure which rules apply to that pod. It then
+// reports a digest of zeros for those policies of the pod's namespace that depend on a pod's workload, images or init
+// containers.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ReportedPolicy } from '@runtime-enforcer/rpc/reported';

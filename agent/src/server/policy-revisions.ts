@@ -11,8 +11,8 @@ import { isSameState, toReportedPolicy } from './policy-report.ts';
 /** How many removed policies are remembered, for clients that have not yet been sent the removal. */
 const MAX_REMOVED = 10_000;
 /**
- * How long the agent remembers that a policy was removed. A client that has not been told of the removal by then gets
- * the whole list of policies again.
+ * The age after which the removal of a policy may be forgotten. The age is checked only when another policy is removed.
+ * A client that has missed a forgotten removal gets the whole list of policies again.
  */
 const REMOVED_MS = 3_600_000;
 /**
@@ -31,7 +31,10 @@ interface Revision {
 export interface PolicyRevisions {
   /** Records the state of a policy, or its removal. Returns whether it changed. */
   record(key: string, state: PolicyState | undefined): boolean;
-  /** Returns one page of the changes after `cursor`, or undefined if there are none. */
+  /**
+   * Returns one page of the changes after `cursor`, or undefined if there are none. If the cursor is from another agent
+   * or is too old, the result is the first page of all policies, with `resync` set, even if that page is empty.
+   */
   changedSince(cursor: Cursor): ReportedPolicies | undefined;
 }
 

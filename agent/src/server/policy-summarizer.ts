@@ -10,9 +10,11 @@ import { nextTurn } from '../base/event-loop.ts';
 import { PAGE_BYTES, type PolicyRevisions } from './policy-revisions.ts';
 
 /**
- * Returns a function that summarizes the states of this node's policies for the controller. The summary has one hash
- * over most policies, and lists the others individually, such as those that could not be loaded. The function returns
- * undefined if that list does not fit into one page, or if the client is too old to understand the summary.
+ * Returns a function that summarizes the states of this node's policies for the controller. If the agent has left some
+ * policies unloaded because no pod needs them, the summary has one hash over those policies, and lists all others
+ * individually. Otherwise the hash covers the ready policies, and the summary lists those that are not ready. The
+ * function returns undefined if the list does not fit into one page, or if there are unloaded policies and the client
+ * is too old to understand a hash over them.
  *
  * Each call processes only the policies that have changed since the previous call, so calls must not overlap.
  */
@@ -21,8 +23,8 @@ export function createPolicySummarizer(
   { salt, takesRevisions }: { readonly salt: string; readonly takesRevisions: boolean },
 ): () => Promise<PolicySummary | undefined> {
   /**
-   * `loaded` is the hash of the policies that are in force on this node. `unloaded` is the hash of the policies that
-   * the agent has not loaded, because no pod on this node needs them.
+   * `loaded` is the hash of the policies that are loaded and ready on this node. `unloaded` is the hash of the policies
+   * that the agent has not loaded, because no pod on this node needs them.
    */
   const loaded = createVersion();
   const unloaded = createVersion();

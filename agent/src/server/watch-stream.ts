@@ -137,8 +137,8 @@ export async function streamReports(
       if (isNodeChanged) sentNode = JSON.stringify(node);
       cursors = advance(cursors, report);
       heartbeatAt = performance.now() + heartbeatMs;
-      // Pause for as long as the report took to build, so that a client which is far behind cannot occupy the event
-      // loop.
+      // Pause for as long as the report took to build, up to `MAX_PAUSE_MS`, so that a client which is far behind
+      // cannot occupy the event loop.
       await pause(Math.min(tookMs, MAX_PAUSE_MS));
       if (summary !== undefined && !isFirst) await pause(DEBOUNCES_AFTER_SUMMARY * debounceMs);
     }

@@ -22,7 +22,6 @@ const MAX_CHANGED_BYTES = 16 * 1024 * 1024;
 /** Matches the names of YAML files, except those with a leading dot, which editors and Kubernetes volumes create. */
 const POLICY_FILE = /^[^.].*\.ya?ml$/i;
 
-/** A changed file. */
 export type FileChange = { readonly file: string } & (
   | { readonly kind: 'content'; readonly content: Uint8Array }
   | { readonly kind: 'unreadable'; readonly problem: string }

@@ -12,7 +12,10 @@ import { createDirectoryScan, DEBOUNCE_MS, type FileChange, type ScanResult } fr
 
 /** The shortest interval at which the directory is polled. */
 const RESCAN_MS = 500;
-/** The largest fraction of the time that may be spent polling. A large directory is therefore scanned less often. */
+/**
+ * The fraction of the time that may be spent polling. A large directory is therefore scanned less often, but the pause
+ * between two scans never exceeds `RESCAN_MAX_MS`.
+ */
 const MAX_SCAN_SHARE = 0.05;
 const RESCAN_MAX_MS = 10_000;
 /** Notifications within this time cause one scan. */

@@ -18,7 +18,7 @@ const INLINE_BYTES = 8 * 1024;
 const PARSE_TIMEOUT_MS = 60_000;
 /** How long an idle worker thread is kept. It is then ended, because it uses several MiB of memory. */
 const IDLE_MS = 5_000;
-/** The heap limit of the worker thread in MiB, which is many times what the largest accepted file needs. */
+/** The heap limit of the worker thread in MiB. A file that needs more memory is reported as unreadable. */
 const HEAP_MIB = 1024;
 
 function startThread(): Worker {

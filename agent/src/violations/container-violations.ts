@@ -98,8 +98,9 @@ export class ContainerViolations {
    */
   #inheritedTotal = 0n;
   /**
-   * The kernel's total of violations starts again from zero when the container is bound again. This is the number of
-   * violations from before that, which is added to the kernel's total.
+   * The amount by which the counts that the previous agent saved exceed the kernel's total at the first read. That
+   * happens if the kernel has started again from zero, for example because the container was bound again. The amount is
+   * added to every later total.
    */
   #totalOfEarlierSlots = 0n;
 
@@ -313,7 +314,8 @@ export class ContainerViolations {
   /**
    * Handles the kernel counters whose executable is unknown, because the event with its path never arrived. For
    * example, the agent may have read the event and restarted before saving it.
-   * - If the same violation was saved under another counter before the restart, the count is added to that violation.
+   * - If the same violation was saved under another counter before the restart, and this counter began after the last
+   *   saved occurrence, the count is added to that violation.
    * - Otherwise the counter is deleted, so that the kernel sends a new event at the next occurrence. A violation for
    *   which the agent had no room earlier then also gets another chance to be tracked.
    */
@@ -338,8 +340,9 @@ export class ContainerViolations {
 
   /**
    * Updates `#overflow`, the number of violations that the kernel has counted but that the agent cannot attribute to an
-   * executable. A lower number is stored at once. A higher number is stored only after a wait, because the kernel's
-   * event that names the executable may still arrive.
+   * executable. A lower number is stored at once. When such violations first appear, their number is stored only at the
+   * next read, because the kernel's event that names the executable may still arrive. That wait is skipped once the
+   * agent has had no room for an executable of this container.
    */
   #updateOverflow(): void {
     let explained = this.#displacedCount;

@@ -20,7 +20,7 @@ export interface NodeViolation extends Violation {
   readonly overflow?: true;
   /**
    * The key of the counter in which the kernel counts this violation's repeats. It is undefined if the agent found the
-   * program already running, because the kernel did not count that exec.
+   * program already running, because the kernel did not count that exec. It is also undefined if `overflow` is set.
    */
   readonly recordKey?: RecordKey;
   /**

@@ -12,8 +12,9 @@ import type { RecordKey } from '../kernel/enforcer.ts';
 import { type Occurrence, withArgumentsCut, withoutArguments, withoutCaller } from './occurrence.ts';
 
 /**
- * The maximum number of executables whose violations are tracked for one container. A further executable either
- * displaces a less important one, or is counted without its path.
+ * The maximum number of executables whose violations are tracked for one container. An executable counts again for each
+ * mode and each use, for example as a program and as a library. A further executable either displaces a less important
+ * one, or is counted without its path.
  */
 export const MAX_VIOLATIONS_PER_CONTAINER = 100;
 /**
@@ -29,13 +30,15 @@ export const HOLD_MS = 60_000;
 const REFUSAL_MS = 1_000;
 /**
  * The limits on separate violations of the same executable that differ only in their caller or arguments.
- * `perContainer` applies to the whole container, and the other limits to one executable. Beyond a limit, execs are
- * counted without their arguments, and then without their caller. The number of executables has its own limit, so a
- * program with ever new arguments cannot push other executables out.
+ * `perContainer` applies to the whole container, and the limits that begin with `with` apply to one executable. Beyond
+ * a limit, execs are counted without their arguments, and then without their caller. The number of executables has its
+ * own limit, so a program with ever new arguments cannot push other executables out.
  *
  * Shell commands have separate limits, because users write exceptions from the recorded commands. A sample of the
- * commands is kept for each caller and each version of the policy's rules:
- * - If a command in the sample already covers a new command, the new one is counted without its arguments.
+ * commands is kept for each caller and each version of the policy's rules. `ofOneShape`, `regular` and `additions`
+ * apply to one such sample:
+ * - If the sample already has enough similar commands to suggest a rule for a new command, the new command is counted
+ *   without its arguments.
  * - If the sample is full, the new command is counted with `argumentsTruncated`, which shows that commands are missing.
  */
 export const MAX_VARIANTS = {
@@ -110,8 +113,8 @@ export class ViolationEntries {
 
   /**
    * Makes room to track the executable of `occurrence` when the container has reached its limit. It removes all
-   * violations of the least important executable, and returns them. If the new executable is itself the least
-   * important, nothing is removed.
+   * violations of the least important executable, and returns them. Nothing is removed if the new executable is itself
+   * the least important, or if a similar executable has just been turned away (see `REFUSAL_MS`).
    */
   displaceFor(
     occurrence: Occurrence,

@@ -13,7 +13,8 @@ export const VIOLATION_SCOPE = 'violation-reporter';
 const VIOLATION_EVENT = 'policy_violation';
 /**
  * If two policies apply to a container, one can report an exec in monitor mode while the other denies it. The export of
- * a violation in monitor mode waits this long for such a denial, which is enough to read both reports.
+ * a violation in monitor mode waits up to this long for such a denial. All waiting violations share one timer, so a
+ * violation that arrives later waits less.
  */
 const PAIRING_MS = 250;
 

@@ -17,7 +17,10 @@ import {
   type AdmissionVerdict,
 } from './admission-review.ts';
 
-/** The largest request body. It has room for an old and a new object of etcd's maximum size. */
+/**
+ * The largest request body. It is twice etcd's default limit of 1.5 MiB for an object, because the review of an update
+ * contains both the old and the new object.
+ */
 const MAX_BODY_BYTES = 3 * 1024 * 1024;
 /**
  * The maximum number of requests that are handled at the same time. A further request is answered with an error

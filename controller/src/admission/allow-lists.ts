@@ -21,8 +21,8 @@ import {
 } from './admission-review.ts';
 
 /**
- * The lists in a container's rules that this webhook validates. An error in one of them makes the webhook refuse the
- * object. The list `allowed` is left out, because the CRD's schema already checks it.
+ * The lists in a container's rules in which an invalid entry makes this webhook refuse the object. The list `allowed`
+ * is left out. An invalid path in `allowed` that passes the CRD's schema is reported in the policy's status instead.
  */
 const CHECKED_FIELDS = [
   ...LIST_NAMES.filter((name) => name !== 'allowed'),
@@ -36,8 +36,9 @@ const allRules = objectOf(
 );
 
 /**
- * Refuses a policy or a proposal with an invalid pattern or command, and warns about paths that probably name no file.
- * These checks are too complex for the schema of a CRD.
+ * Refuses a policy or a proposal that has an invalid pattern, command or exception, or whose lists together exceed a
+ * size limit. It also warns about likely mistakes, such as a path that probably names no file. These checks are too
+ * complex for the schema of a CRD.
  */
 export function* reviewAllowLists({
   object,
@@ -47,8 +48,8 @@ export function* reviewAllowLists({
   if (!isObject(written.rulesByContainer)) return ALLOWED;
   const parsed = yield* parseInSteps(allRules, written);
   if (!parsed.ok) {
-    // The rules are invalid. This webhook rejects the object only if the error is in a pattern, a command or an
-    // exception. Any other error is let through, and is then reported in the policy's status.
+    // The rules are invalid. This webhook rejects the object only if the error is in an exception or in a list of
+    // `CHECKED_FIELDS`. Any other error is let through, and is then reported in the policy's status.
     const checked = yield* parseInSteps(checkedFields, object);
     return toVerdict(checked.ok ? undefined : checked.errors[0]);
   }

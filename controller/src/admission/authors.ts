@@ -62,9 +62,9 @@ export function* recordAuthors(
 }
 
 /**
- * Returns the exceptions of a policy whose authors must be recorded. Invalid exceptions are left out, because another
- * webhook refuses them. The result is empty for a cluster policy's copy in a namespace, because the authors are
- * recorded on the cluster policy itself.
+ * Returns the exceptions of a policy whose authors must be recorded. A list of exceptions that has an invalid entry is
+ * left out as a whole. The result is empty for a cluster policy's copy in a namespace, because the authors are recorded
+ * on the cluster policy itself.
  */
 function* grantedIn(object: KubeObject | undefined): Steps<readonly PolicyException[]> {
   if (object?.metadata.labels?.[CLUSTER_POLICY_LABEL] !== undefined) return [];

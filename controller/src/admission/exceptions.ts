@@ -30,8 +30,9 @@ import {
 const SHOWN_CHANGES = 5;
 
 /**
- * Creates the webhook that checks the exceptions of a policy. It refuses temporary exceptions that would have no
- * effect. It warns if applying a file changes temporary exceptions, and if a new exception can match no workload.
+ * Creates the webhook that checks the exceptions of a policy. It refuses a write that changes the temporary exceptions
+ * and leaves them invalid, unless their label is missing. It warns if applying a file changes temporary exceptions, and
+ * if a new exception can match no workload.
  * @param reviewSpec checks the rules. It is skipped if only the temporary exceptions change, so that switching to
  * monitor mode for a while causes no warning about the rules.
  */
@@ -88,8 +89,8 @@ function* describeTemporaryChanges({
 }
 
 /**
- * Returns the valid exceptions of a policy or a cluster policy: those in its spec and its trial, and the temporary
- * ones.
+ * Returns the exceptions of a policy or a cluster policy: those in its spec and its trial, and the temporary ones. If
+ * one of these three lists has an invalid entry, that whole list is left out.
  */
 export function* exceptionsOf(policy: KubeObject | undefined): Steps<readonly PolicyException[]> {
   if (policy === undefined) return [];

@@ -39,7 +39,7 @@ interface ExclusionSources {
 
 /**
  * Wraps a webhook so that it also warns if a pod without a policy label is placed on a node that cannot have an agent.
- * Pods with the label get that warning from the webhook in policy-label.ts.
+ * A pod with the label gets that warning from the webhook in policy-label.ts, unless the pod has an owner.
  */
 export function withExclusionWarning(sources: ExclusionSources, admit: Admit): Admit {
   return async (request, signal) => {

@@ -39,7 +39,7 @@ export interface LogEntry<T> {
 }
 
 /**
- * A log of running totals by key, such as the number of occurrences of each violation. Every change gets the next
+ * A log of running totals by key, such as the number of occurrences of each violation. Every `put` gets the next
  * sequence number, and reading deletes nothing.
  * When a key changes after its entry was read, the log adds a new entry that has the old one as `previous`, and keeps
  * the old one until it is acknowledged. A reader that processes each entry once, in order, and adds up the differences
@@ -57,15 +57,16 @@ export interface CumulativeLog<T> {
   put(key: string, value: T): void;
   /**
    * Marks a key as ended, for example because the container of a violation has exited. The key stays in the log until
-   * the controller has acknowledged its last value. A later `put` of the key cancels the removal.
+   * the controller has acknowledged its last value, unless too many ended keys are waiting (see `MAX_ENDED`). A later
+   * `put` of the key cancels the removal.
    */
   remove(key: string): void;
   /**
    * Returns up to `limit` entries whose sequence number is greater than `cursor`, and the cursor for the next call.
    * `more` says whether further entries are waiting.
    *
-   * The log keeps the returned entries until `acknowledge` is called. If too many entries are unacknowledged, this
-   * method returns no new ones, so that the log cannot grow without limit.
+   * The log keeps the returned entries until `acknowledge` is called. If too many of them are outdated but not yet
+   * acknowledged (see `MAX_SUPERSEDED`), this method returns no new ones, so that the log cannot grow without limit.
    */
   changedSince(
     cursor: number,
@@ -78,7 +79,10 @@ export interface CumulativeLog<T> {
   unreadSince(cursor: number): Iterable<LogEntry<T>>;
   /** Confirms that the reader has stored everything up to `cursor`. */
   acknowledge(cursor: number): void;
-  /** Calls the listener when there are new entries. Returns a function that removes the listener. */
+  /**
+   * Calls the listener when there may be new entries to read, which includes after an acknowledgement. Returns a
+   * function that removes the listener.
+   */
   onChange(listener: () => void): () => void;
 }
 

@@ -13,7 +13,10 @@ import {
 } from './log-segment.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
-/** The longest line that is read. The agent only writes shorter lines. */
+/**
+ * The most bytes of an unfinished line that are kept from one read of a file to the next. Lines up to this size are
+ * always read, and a longer line may be skipped as invalid.
+ */
 const MAX_LINE_BYTES = 256 * 1024;
 const UNFINISHED = '.tmp';
 

@@ -22,7 +22,7 @@ export interface SegmentHeader {
 /**
  * One line of a log file, as JSON. There are four kinds of line:
  * - `{s, k, v, p}`: the key `k` got the value `v` at the sequence number `s`. `p` is the sequence number of the key's
- *   previous entry.
+ *   last entry that the controller had read by then, and is absent if there is none.
  * - `{b, k, v}`: the key `k` had the value `v` at the sequence number `b`. In a file that holds the whole log, this
  *   line supplies the previous value for the next line.
  * - `{e}`: the key `e` was removed.

@@ -30,9 +30,15 @@ import {
   snapshotTexts,
 } from './log-segment.ts';
 
-/** The maximum size of all files of the log together. It also holds while a snapshot is being written. */
+/**
+ * The limit on the size of all files of the log together, including a snapshot that is being written. The size is
+ * checked before each write, so the files can exceed the limit by the size of one write.
+ */
 const MAX_LOG_BYTES = 128 * 1024 * 1024;
-/** The minimum time between two calls of `fdatasync`. */
+/**
+ * The usual minimum time between two calls of `fdatasync`. A `flush`, a snapshot and the change to a new file sync
+ * without waiting.
+ */
 const SYNC_MS = 1_000;
 const RETRY_MS = 1_000;
 /**
