@@ -10,7 +10,7 @@ const HEADER = `# The default values of the chart. README.md also lists the valu
 const WIDTH = 110;
 const INDENT = 2;
 
-/** Returns `values.yaml` with the same values, and the schema's description above each. Other comments are dropped. */
+/** Returns `values.yaml` with the same values. The comment above each key is replaced with the schema's description. */
 export function describeValues(
   values: string,
   schema = JSON.parse(readFileSync(join(CHART, 'values.schema.json'), 'utf8')) as SchemaNode,

@@ -48,8 +48,9 @@ export function findFieldVersions(
 const LINE = /(.{1,115}(?:,|$)) ?/g;
 
 /**
- * Returns the Markdown list of the fields that each release added, for docs/operate/upgrade.md. A field that occurs in
- * several resources, or in both `rulesByContainer` and `defaultRules`, is named once.
+ * Returns the Markdown list of the fields that each release added, for docs/operate/upgrade.md. A field that a release
+ * added to several resources is named once. So is a field below `executables` that a release added to both
+ * `rulesByContainer` and `defaultRules`.
  */
 export function fieldVersionList({ versions, fields }: FieldVersions): string {
   const items = versions.toReversed().flatMap((version) => {

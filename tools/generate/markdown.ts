@@ -7,7 +7,10 @@ export function toCodeList(words: readonly unknown[]): string {
   return words.map((word) => `\`${String(word)}\``).join(', ');
 }
 
-/** Turns a help text into a Markdown sentence: capitalizes its first word, adds a full stop, and escapes it. */
+/**
+ * Turns a help text into a Markdown sentence: adds a full stop if it has none, and escapes the text. The first word is
+ * capitalized if it consists of lower-case letters, unless it is a value such as `true` or `false`.
+ */
 export function toSentence(text: string): string {
   const capitalized = text.replace(
     /^(?!true|false)[a-z]+(?= )/,

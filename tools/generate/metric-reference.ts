@@ -65,7 +65,7 @@ export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly 
 
 /**
  * Returns the metrics that `register` creates, by temporarily replacing `Registry.prototype.registerMetric`. The
- * programs keep their registries private, and a scrape would omit the labels of a metric that has no samples.
+ * agent keeps its registries private, and a scrape would omit the labels of a metric that has no samples.
  */
 function registeredBy(register: () => void): MetricDescription[] {
   const original = Object.getOwnPropertyDescriptor(Registry.prototype, 'registerMetric') ?? {};

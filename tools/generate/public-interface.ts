@@ -28,7 +28,10 @@ export function readReleases(): Release[] {
   });
 }
 
-/** Returns every public name of this version that users can rely on, such as `flag agent --capacity`. */
+/**
+ * Returns the public names of this version, such as `flag agent --capacity`: the commands, flags, environment
+ * variables, metrics and their labels, resource fields, chart values and alerts.
+ */
 export function currentInterface(): string[] {
   const flags = FLAG_GROUPS.flatMap(({ command, flags: specs }) => [
     `command ${command}`,

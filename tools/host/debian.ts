@@ -72,7 +72,9 @@ export async function fromMirrorOrArchive(
 export interface PrivateApt {
   /** Runs `apt-cache` with the given arguments, and returns its output. */
   query(...args: string[]): Promise<string>;
-  /** Downloads packages (`name=version`) and unpacks them into one directory, without running their scripts. */
+  /**
+   * Downloads packages (`name` or `name=version`) and unpacks them into one directory, without running their scripts.
+   */
   unpack(packages: readonly string[], directory: string): Promise<void>;
   /** Works like `unpack`, but unpacks each package into a subdirectory with the package's name. */
   unpackEach(packages: readonly string[], directory: string): Promise<readonly DebianPackage[]>;
@@ -89,7 +91,8 @@ export interface DebianPackage {
  * Sets up a {@link PrivateApt} in an empty directory, and fetches the package lists of the given Debian suites.
  *
  * @param architecture the architecture as Debian names it. The default is that of the host.
- * @throws HostCommandError if the mirror is unreachable or a signature is invalid
+ * @throws HostCommandError if `apt-get update` fails, for example because a signature is invalid. apt only warns about
+ * an unreachable mirror, so that problem shows later, when a package cannot be found.
  */
 export async function openPrivateApt(
   directory: string,

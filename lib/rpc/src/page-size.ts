@@ -18,8 +18,8 @@ export function encodedBytesAtMost(value: unknown): number {
 }
 
 /**
- * The size limit for one page of a gRPC list. Only a page with a single entry may be larger. The limit is far below
- * that of gRPC, so that encoding a page blocks the event loop for only a few milliseconds.
+ * The default size limit for one page of a gRPC list. Only a page with a single entry may be larger. The limit is far
+ * below that of gRPC, so that encoding a page blocks the event loop for only a few milliseconds.
  */
 const PAGE_BYTES = 64 * 1024;
 

@@ -11,10 +11,10 @@ import type { PolicySummary, ReportedPolicy } from './reported.ts';
 const STATES = ['unknown', 'ready', 'error', 'retained'] as const;
 const MODES = ['unknown', 'monitor', 'protect'] as const;
 
-/** The bytes that an encoded policy needs for protobuf's tags, lengths and numeric fields. */
+/** The number of bytes that is reserved for protobuf's tags, lengths and numeric fields in an encoded policy. */
 const OTHER_BYTES = 32;
 
-/** The greatest length of a policy's key, which is `namespace/name`. */
+/** A received policy is dropped if its key, which is `namespace/name`, is longer than this. */
 const MAX_KEY_CHARACTERS = 253 + 1 + 253;
 
 const MAX_REVISION_CHARACTERS = 128;

@@ -57,7 +57,7 @@ type WirePage<Entry> = Omit<WireViolationPage, 'entries'> & { readonly entries: 
 
 /** Each string in the state of a node is truncated to this length. */
 const MAX_NODE_TEXT_CHARACTERS = 1024;
-/** The length limit for each JSON field of a learned program. An entry with a longer field is rejected. */
+/** The length limit for each JSON field of a learned program. {@link parseJsonField} does not parse a longer field. */
 const MAX_JSON_CHARACTERS = 32 * 1024;
 /** The most validation errors that are kept for one page. Further invalid entries are only counted. */
 const MAX_REJECTIONS = 5;
@@ -69,9 +69,9 @@ const ENTRY_FIELD = 3;
 /** The protobuf field numbers of `violations`, `observations` and `summary` in a Report. */
 const OTHER_PAGE_FIELDS: ReadonlySet<number> = new Set([3, 4, 5]);
 /**
- * The most protobuf fields that the lists in one report from an agent may have in total. Without this limit, a small
- * message could use up much memory, because two encoded bytes can decode to an object of hundreds of bytes. A correct
- * agent sends about 1,000 fields in one page of a list.
+ * The most protobuf fields that the pages in one report from an agent may have in total. Each entry of a page counts as
+ * one field. Without this limit, a small message could use up much memory, because two encoded bytes can decode to an
+ * object of hundreds of bytes. A correct agent stays far below the limit.
  */
 const MAX_PAGE_FIELDS = 10_000;
 
@@ -467,8 +467,8 @@ function withLoadFacts(loads: unknown, facts: unknown): unknown {
 }
 
 /**
- * Parses a field that holds JSON. Returns undefined if the field is empty. Returns null if the JSON is invalid or too
- * long, which makes the later validation reject the entry.
+ * Parses a field that holds JSON. Returns undefined if the field is empty, and null if the JSON is invalid or too long.
+ * Null makes the later validation reject the entry, except in `scripts` and `loadFacts`, which are then ignored.
  */
 function parseJsonField(json: string): unknown {
   if (json === '') return undefined;

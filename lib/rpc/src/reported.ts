@@ -34,7 +34,8 @@ export interface WatchRequest extends WatchCursors {
   readonly withRoles?: true;
   /**
    * The number of reports with violations or learned programs that the agent may send before it must wait for an
-   * acknowledgement that allows more. If it is absent, there is no limit.
+   * acknowledgement that allows more. The first few new violations of a workload are sent without waiting. If the field
+   * is absent, there is no limit.
    */
   readonly credit?: number;
   /**
@@ -109,8 +110,8 @@ export interface ReportedPage<T> {
   /** The position of this page's last entry in the agent's log of violations or learned programs. */
   readonly cursor: Cursor;
   /**
-   * True if the agent could not resume at the position that the client asked for. That happens when the agent has
-   * started a new log since it sent that position.
+   * True if the page starts at the beginning of the agent's log, because the client's cursor does not belong to that
+   * log. Either the client had no cursor yet, or the agent has started a new log since it sent the cursor.
    */
   readonly resync: boolean;
   readonly entries: readonly ReportedEntry<T>[];
@@ -135,9 +136,9 @@ export interface ReportedPolicies {
 }
 
 /**
- * A short form of the state of all policies on a node. One hash, `version`, stands for all the policies that are ready.
- * The other policies are listed in the field `exceptions`. Despite its name, that field has nothing to do with a
- * policy's `spec.exceptions`.
+ * A short form of the state of all policies on a node. One hash, `version`, stands for the policies that are ready, or
+ * for only some of them if `byRevision` is set. The other policies are listed in the field `exceptions`. Despite its
+ * name, that field has nothing to do with a policy's `spec.exceptions`.
  */
 export interface PolicySummary {
   readonly cursor: Cursor;
@@ -146,9 +147,8 @@ export interface PolicySummary {
   /** The policies that `version` does not cover, keyed by `namespace/name`. */
   readonly exceptions: ReadonlyMap<string, ReportedPolicy>;
   /**
-   * If true, the hash `version` covers only the policies that no pod of the node needs, and is computed from their
-   * `UID/GENERATION`. The policies that are loaded into the kernel are then listed one by one in the field
-   * `exceptions`.
+   * If true, the hash `version` covers only the policies that the agent has not loaded because no pod of the node needs
+   * them, and is computed from their `UID/GENERATION`. All other policies are then listed in the field `exceptions`.
    */
   readonly byRevision?: true;
 }
@@ -177,8 +177,9 @@ export interface ReportedContainer {
   readonly cgroupId: bigint;
   readonly state: ReportedContainerState;
   /**
-   * The `namespace/name` of the policy that the pod's label names. For a pod without that label, it is the policy with
-   * `binding.namespaceDefault`. It is empty if there is neither.
+   * The `namespace/name` of the policy that the pod's label names. If the pod has no such label, or that policy does
+   * not restrict this container, a policy with `binding.namespaceDefault` takes its place if one applies. The value is
+   * empty if there is neither.
    */
   readonly policyName: string;
   readonly listed: boolean;
@@ -186,9 +187,9 @@ export interface ReportedContainer {
   /** The pid of the container's first process in the node's pid namespace, or 0 if it is unknown. */
   readonly pid: number;
   /**
-   * The index of the entry that the agent wrote for this container into the kernel's `containers` map, or 0 if there is
-   * none. `generation`, `mountNamespace` and `policyId` are the values that the agent wrote into that entry.
-   * {@link ReportedBinding} has the values that are read back from the kernel.
+   * The index of the entry that the agent wrote for this container into the kernel's `containers` map. It is 0 if there
+   * is none, or if the container's cgroup is unknown. `generation`, `mountNamespace` and `policyId` are the values that
+   * the agent wrote into that entry. {@link ReportedBinding} has the values that are read back from the kernel.
    */
   readonly slot: number;
   readonly generation: number;
@@ -225,7 +226,8 @@ export interface ReportedBinding {
   readonly policyId: number;
   readonly learning: boolean;
   /**
-   * The mode of the policy. It is `unknown` if the kernel has no allow-list for `policyId`, and so denies every exec.
+   * The mode of the policy. It is `unknown` if the container has no policy. It is also `unknown` if the kernel has no
+   * allow-list for a non-zero `policyId`, and so denies every exec.
    */
   readonly mode: PolicyMode | 'unknown';
   /**

@@ -23,10 +23,10 @@ const JITTER = 0.2;
 /**
  * The reason why a log record was lost:
  * - `queue_full`: the queue had no room for the record.
- * - `refused`: the collector rejected the record's whole batch.
+ * - `refused`: the collector rejected the record's whole batch, or the request could not be created.
  * - `partial_success`: the collector rejected a part of the batch.
  * - `unconfirmed`: the record was sent without a confirmation, and `at-most-once` delivery forbids a retry.
- * - `stopped`: the program ended before the record was sent.
+ * - `stopped`: the export was stopped before the collector confirmed the record.
  */
 export type LossReason = 'queue_full' | 'refused' | 'partial_success' | 'unconfirmed' | 'stopped';
 

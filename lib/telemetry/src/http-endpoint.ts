@@ -52,7 +52,7 @@ export interface EndpointOptions {
    */
   readonly authorize?: (authorization: string | undefined) => Promise<Access>;
   readonly certificates?: CertificateStore | undefined;
-  /** Called with the error of an invalid certificate. */
+  /** Called with the error if the server cannot switch to a renewed certificate. */
   readonly onRefused?: (error: unknown) => void;
 }
 

@@ -29,8 +29,8 @@ export interface OtelSettings {
 }
 
 /**
- * Returns the name of the variable that holds an exporter setting. For `HEADERS`, that is
- * OTEL_EXPORTER_OTLP_LOGS_HEADERS if that variable is set, and otherwise OTEL_EXPORTER_OTLP_HEADERS.
+ * Returns the name of the variable that holds an exporter setting. For `TIMEOUT`, that is
+ * OTEL_EXPORTER_OTLP_LOGS_TIMEOUT if that variable is set and not empty, and otherwise OTEL_EXPORTER_OTLP_TIMEOUT.
  */
 export function exporterVariable(environment: Environment, setting: string): string {
   const forLogs = `OTEL_EXPORTER_OTLP_LOGS_${setting}`;

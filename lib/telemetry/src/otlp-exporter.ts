@@ -13,8 +13,8 @@ import type { TlsMaterial, TlsSource } from './tls-source.ts';
 /** The address of an OpenTelemetry Collector, with the settings and certificates for sending to it. */
 export interface OtlpTarget extends OtlpOptions {
   /**
-   * The certificates for the connection. Without them, an `https://` endpoint is verified with the system's
-   * authorities, and any other endpoint gets no TLS.
+   * The certificates for the connection. Without them, an `https://` endpoint is verified with the authorities that
+   * Node.js trusts by default, and any other endpoint gets no TLS.
    */
   readonly tls?: TlsSource;
 }

@@ -56,8 +56,8 @@ export interface InvalidOtlpOptions {
 }
 
 /**
- * Matches the host names of Services in the cluster, such as `collector` or `collector.monitoring.svc`. They are
- * contacted directly, because a proxy cannot reach them.
+ * Matches host names that have no dot or have the label `svc`, such as `collector` or `collector.monitoring.svc`. They
+ * are taken for Services in the cluster, and are contacted without a proxy. `collector.monitoring` does not match.
  */
 const CLUSTER_HOST = /^[^.:]+$|\.svc(?:\.|$)/;
 

@@ -12,7 +12,7 @@ const MAX_FILE_BYTES = 1024 * 1024;
 
 /** The certificates and the key that a TLS client uses, in PEM format. */
 export interface TlsMaterial {
-  /** The trusted certificate authorities. The default is the authorities of the system. */
+  /** The trusted certificate authorities. If they are absent, the default authorities of Node.js are trusted. */
   readonly authorities?: string;
   /** The client certificate. It is set if and only if `key` is set. */
   readonly certificate?: string;

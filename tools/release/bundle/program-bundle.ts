@@ -8,7 +8,8 @@ import { withLazyImports } from './lazy-imports.ts';
 import { bundleScript } from './script-bundle.ts';
 
 /**
- * The code at the top of each bundle. It defines `require`, with which bundled CommonJS modules load Node's built-ins.
+ * The code at the top of each bundle that is an ES module. It defines `require`, with which bundled CommonJS modules
+ * load Node's built-ins.
  */
 const BANNER =
   "import { createRequire as makeRequire } from 'node:module'; const require = makeRequire(import.meta.url);";

@@ -128,7 +128,8 @@ async function writeText(file: string, text: string): Promise<void> {
 }
 
 /**
- * Returns a gzipped changelog in Debian's format. It has the date of the last commit, so that builds are reproducible.
+ * Returns a gzipped changelog in Debian's format. It has the date of the last commit, so that its text does not depend
+ * on the time of the build.
  */
 async function createChangelog({ maintainer }: HostPackageOptions): Promise<Buffer> {
   const date = await runHostCommand(['git', 'log', '-1', '--format=%cD'], { cwd: REPOSITORY }).catch(

@@ -60,7 +60,7 @@ export function toLayer(archive: Buffer, compression: 'none' | 'gzip'): Layer {
 }
 
 /**
- * Creates a reproducible archive for `ctr images import`, `docker load` and `skopeo copy oci-archive:`.
+ * Creates a reproducible archive in the OCI image layout, which `ctr images import` and skopeo can read.
  *
  * @param ref the full reference, such as `test.local/pause:1`
  */

@@ -6,7 +6,7 @@ import { REPOSITORY } from '../../host/repository.ts';
 import { parseRegistryPath, type RegistryPath } from '../registry.ts';
 import { IMAGE_PROGRAMS, type ImageProgram, imageProgramNamed } from './programs.ts';
 
-/** The default prefix of the images' names. The chart's default values use the same prefix. */
+/** The default prefix of the images' names. By default, the chart uses the same prefix. */
 const LOCAL_REPOSITORY = 'localhost/runtime-enforcer';
 
 export const USAGE = `usage: npm run images -- [--architecture amd64|arm64] [--repository NAME] [--output DIRECTORY] [PROGRAM...]

@@ -36,7 +36,7 @@ async function fileWithLinks(root: string, path: string): Promise<readonly TarEn
   }
   const target = await readlink(file);
   const next = normalize(join(dirname(path), target));
-  // If the link points outside this package's files, another package provides the target, so do not follow the link.
+  // Do not follow a link that leads out of the directory into which the package is unpacked.
   const rest = next.startsWith('..') ? [] : await fileWithLinks(root, next);
   return [{ kind: 'symlink', path, target }, ...rest];
 }

@@ -7,7 +7,7 @@ import type { UnpackedPackages } from './debian-packages.ts';
 interface ElfDependencies {
   readonly machine: string;
   readonly libraries: readonly string[];
-  /** The absolute path of the dynamic loader. Only programs have one, and libraries do not. */
+  /** The absolute path of the dynamic loader. Dynamically linked programs name one, and most libraries do not. */
   readonly interpreter: string | undefined;
 }
 

@@ -33,8 +33,7 @@ export async function createExecutable(
   const executable = join(directory, 'kubectl-runtime_enforcer');
   await copyFile(node.forTarget, executable);
   await chmod(executable, 0o755);
-  // Strip the debug symbols, which are half of Node's size on Linux. `strip` can do that only for the host's
-  // architecture.
+  // Strip Node's symbols to make the executable smaller. `strip` can do that only for the host's architecture.
   if (isHost && platform.os === 'linux') await run('strip', [executable]);
   if (platform.os === 'windows') await removeAuthenticode(executable);
   const blob = join(directory, 'blob');
