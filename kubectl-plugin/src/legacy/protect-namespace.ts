@@ -44,7 +44,8 @@ const DEFAULTS = { ...PROTECTING, timeout: '2m' };
 
 /**
  * Implements `unprotect-namespace NAMESPACE`, after which pods without a policy label no longer get a default policy.
- * It deletes the policy that `protect-namespace` created, and turns off `binding.namespaceDefault` in any other policy.
+ * It removes `binding.namespaceDefault` from the namespace's policies. It then deletes the policy that
+ * `protect-namespace` created, unless pods name that policy in their label or the policy has another binding.
  */
 export const unprotectNamespace = createWriteCommand(
   { ...DEFAULTS, waits: false },

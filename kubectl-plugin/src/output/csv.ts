@@ -5,7 +5,8 @@ import type { Column } from './table.ts';
 const FORMULA = /^\s*[=+\-@＝＋－＠]/;
 
 /**
- * Formats rows as CSV (RFC 4180). A cell that looks like a formula gets a leading apostrophe, so that it stays text.
+ * Formats rows as CSV, with the quoting of RFC 4180 but with LF as the line end. A cell that looks like a formula gets
+ * a leading apostrophe, so that it stays text.
  */
 export function formatCsv<Row>(
   rows: readonly Row[],

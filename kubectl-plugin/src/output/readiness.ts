@@ -19,8 +19,8 @@ export interface ListedReadiness {
   /** A text that says why the workload is not ready, and when violations were lost. It can quote a tenant's paths. */
   readonly reason: string;
   /**
-   * How long the workload has been monitored. The time starts at the workload's creation, and starts again when
-   * violations are lost or the rules become stricter.
+   * How long the workload has been monitored. The time counts from the workload's creation, from the start of the
+   * current rules, or from the last loss of violations, whichever is latest.
    */
   readonly observedSeconds: number;
   /** Whether `protect --ready-after` has left the workload in monitor mode. */

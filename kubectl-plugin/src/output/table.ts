@@ -14,10 +14,10 @@ export interface Column<Row> {
   readonly wide?: boolean;
   /**
    * What happens to the column if the table is too wide for the terminal:
-   * - `shorten`: its cells are cut. If a cell contains a path, the column is treated as `verbatim` instead.
-   * - `note`: each cell moves below its row, and wraps.
+   * - `shorten`: its cells are cut. If any cell contains a path, the column is treated as `note` instead.
+   * - `note`: each cell moves below its row, and wraps unless it contains a path.
    * - `verbatim`: each cell moves below its row, and stays on one line.
-   * If the table is still too wide after these changes, columns without this field are treated as `verbatim` too.
+   * If the table is still too wide after these changes, further columns move below their rows too, from the right.
    */
   readonly overflow?: 'shorten' | 'note' | 'verbatim';
   /** Colours a cell after padding. */

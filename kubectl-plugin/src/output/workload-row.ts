@@ -35,7 +35,10 @@ export interface WorkloadRow {
    */
   readonly policies: readonly WorkloadPolicyUse[];
   readonly proposal: string | undefined;
-  /** The name of a policy that was made for this workload, but that the workload's pod template does not name. */
+  /**
+   * The name of the policy that was made for this workload, if the workload's pod template has no policy label and that
+   * policy applies to none of its pods.
+   */
   readonly unboundPolicy: string | undefined;
   /**
    * How far the workload is on the way to its own allow-list, regardless of other policies. Once the workload is bound
@@ -55,8 +58,8 @@ export interface ListedWorkload extends WorkloadRow {
    */
   readonly violations: number | null;
   /**
-   * The command for the workload's next step, or "" if nothing is left to do. For a command of the plugin, the leading
-   * `kubectl runtime-enforcer` is left out.
+   * The command for the workload's next step, or "" if there is no command to suggest. For a command of the plugin, the
+   * leading `kubectl runtime-enforcer` is left out.
    */
   readonly nextStep: string;
   /**

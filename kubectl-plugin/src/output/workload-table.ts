@@ -7,7 +7,7 @@ import type { ListedWorkload } from './workload-row.ts';
 
 type WorkloadColumn = Column<ListedWorkload>;
 
-/** The columns that are always shown. Exempt workloads get only these columns, because they have no policy. */
+/** The columns that are always shown. The separate table of exempt workloads has only these columns. */
 const ESSENTIAL_TITLES = ['NAMESPACE', 'KIND', 'NAME', 'STATE'];
 /** The columns that are added while there is room, the most important first. */
 const OPTIONAL_TITLES = [

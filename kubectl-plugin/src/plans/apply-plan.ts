@@ -1,4 +1,5 @@
-// Carries out a Plan. This is the only module that asks for confirmation, honours `--dry-run`, writes and waits.
+// Carries out a Plan: prints its preview, asks for confirmation, and runs its writes and waits. This is the only module
+// that reads `--dry-run`, `--yes` and `--timeout`.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { escapeLine, type Line } from '../base/line.ts';
@@ -33,8 +34,8 @@ export interface WriteDefaults {
 
 export const PROTECTING: WriteDefaults = { asks: 'onTerminal', waits: true, timeout: '5m' };
 /**
- * The default options of commands that replace pods, such as `bind`. These commands always ask for confirmation. If
- * there is no terminal to ask on, they fail unless the user has given `--yes`.
+ * The default options of commands that replace pods, such as `bind`, and of `policy prune`. If such a command needs a
+ * confirmation and there is no terminal to ask on, it fails unless the user has given `--yes`.
  */
 export const ROLLING: WriteDefaults = { ...PROTECTING, asks: 'always' };
 export const PROMOTING: WriteDefaults = { ...PROTECTING, timeout: '30s' };

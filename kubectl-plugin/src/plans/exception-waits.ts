@@ -13,8 +13,8 @@ export interface AwaitedEdit extends AwaitedChange {
   /** The WorkloadPolicy that the agents on the nodes must load. */
   readonly policy: ObjectHandle;
   /**
-   * The object that the command changed. If `policy` is the copy of a cluster policy, this is that cluster policy.
-   * Otherwise it is `policy` itself.
+   * The object in which the wait looks for the edit. If `policy` is the copy of a cluster policy that the user may
+   * read, this is that cluster policy. Otherwise it is `policy` itself.
    */
   readonly source: ObjectHandle;
   /** The edit that the command made. It returns undefined for an object that already contains the edit. */

@@ -41,7 +41,8 @@ export interface Coverage {
 
 /**
  * Returns whether the nodes have loaded a changed policy for every pod that the change affects. Pods that have finished
- * or are being deleted do not count.
+ * or are being deleted do not count. Unless the policy's phase is `Ready`, the result is also false if the user may not
+ * list pods, or if {@link mayLeaveOutLateNodes} requires waiting for all nodes.
  */
 export async function isInForce(
   client: ApiClient,
@@ -98,17 +99,19 @@ export async function areCopiesInForce(
 }
 
 /**
- * Returns whether a command that has changed a policy may skip waiting for nodes that run no affected pod. That
- * requires three things: the policy's status names every node that has not confirmed the change, at least one node has
- * confirmed it, and no agent is still loading the policy.
+ * Returns whether a command that has changed a policy may skip waiting for nodes that run no affected pod. All of the
+ * following must hold:
+ * - The policy's status names every node that has not confirmed the change.
+ * - At least one node has confirmed the change, and no agent is still loading the policy.
+ * - No node has failed, unless only exceptions were changed.
  */
 function mayLeaveOutLateNodes(status: WorkloadPolicyStatus, { scopes }: Coverage): boolean {
   const late = listLateNodes(status);
   const isTruncated = late.some(({ nodeName }) => nodeName === MORE_NODES);
   const isComplete = !isTruncated && status.successfulNodes + late.length === status.totalNodes;
   if (!isComplete || status.successfulNodes === 0 || late.some(isLoading)) return false;
-  // A node that failed to load the policy would not start the policy's next pod. So keep waiting for such a node, even
-  // if it runs no affected pod now. This does not apply if only exceptions were changed (`scopes` is set).
+  // A node that has failed may refuse the policy's next pod, or run that pod unchecked. So keep waiting for such a
+  // node, even if it runs no affected pod now. This does not apply if only exceptions were changed (`scopes` is set).
   return scopes !== undefined || late.every(({ code }) => code !== 'Failed');
 }
 

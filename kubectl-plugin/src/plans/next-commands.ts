@@ -66,7 +66,8 @@ function describeNextCommit({ row, object, intended }: WorkloadDetails): string 
 }
 
 /**
- * Returns the arguments of the command that `workloads` suggests in its column NEXT STEP, or an empty list.
+ * Returns the arguments of the command that `workloads` suggests in its column NEXT STEP, or an empty list. The caller
+ * uses the result of {@link findStepCommand} instead, if there is one.
  * @param violations the number of the workload's violations, or null if they cannot be read
  */
 function findNextCommand(
@@ -111,7 +112,8 @@ function toPreviewWords({ policy }: NamedReadiness): string[] {
 
 /**
  * Returns the command that the user should run next to give a workload its own policy in `mode`, such as `protect` or
- * `bind`. Returns undefined if the workload already has such a policy, or if no command helps.
+ * `bind`. Returns undefined if the workload already has such a policy, or if no command helps. Returns an empty list if
+ * `autoBind` will bind the workload's next pods.
  */
 function findProtectCommand(workload: WorkloadDetails, mode: PolicyMode): readonly string[] | undefined {
   const { row } = workload;
@@ -127,7 +129,10 @@ function findProtectCommand(workload: WorkloadDetails, mode: PolicyMode): readon
   return findGitCommand(workload, step) ?? commandFor(row, 'protect', ...flags);
 }
 
-/** Returns the command that switches the workload's first monitoring policy to protect mode, or an empty list. */
+/**
+ * Returns the command that switches the workload's first monitoring policy to protect mode, or an empty list if there
+ * is no such policy. If the mode of that policy as a whole is already `protect`, the command is `policy show`.
+ */
 function findSwitchCommand({ row, policies }: WorkloadDetails): readonly string[] {
   const where = ['-n', row.namespace];
   const name = row.policies.find(({ mode }) => mode !== 'protect')?.name;

@@ -1,5 +1,5 @@
-// Every command that changes the cluster works in two phases. It first reads the cluster and describes the intended
-// changes as a Plan. Then apply-plan.ts carries out that plan.
+// A command that changes policies, proposals or workloads works in two phases. It first reads the cluster and describes
+// the intended changes as a Plan. Then apply-plan.ts carries out that plan.
 import { type Line, type Sentence, toPlainText } from '../base/line.ts';
 import type { ExitCode } from '../base/exit-code.ts';
 import type { PluginError } from '../base/plugin-error.ts';
@@ -87,8 +87,9 @@ export type Progress = { readonly notes?: readonly Note[] } & (
 );
 
 /**
- * A step of a plan that runs several tasks, up to `parallel` of them at the same time. Each task prints one line when
- * it has finished, and its other output is hidden. After a task has failed, no further task starts.
+ * A step of a plan that runs several tasks, up to `parallel` of them at the same time. The output of a task's steps is
+ * hidden. Except in a dry run, a task with `done` prints that line when it has finished. After a task has failed, no
+ * further task starts.
  */
 export interface Batch {
   readonly parallel: number;

@@ -24,8 +24,11 @@ import { UNDONE_REMEDY } from './waits.ts';
 const MIN_LABEL_AGE_MS = 1_400;
 
 /**
- * Returns a step that waits until the pod template and all pods name the policy, and the new pods are available.
- * @param policy the name of the policy, or undefined to wait until the pods have no policy label
+ * Returns a step that waits until all pods of a workload name the policy, and the new pods are available. The step
+ * fails if the pod template no longer has the wanted label. For a kind without rollouts, such as a CronJob, only the
+ * template is checked.
+ * @param policy the name of the policy, or undefined after the label was removed. Pods that still have the label at the
+ *   end of the rollout then cause only a warning.
  */
 export function awaitPods(
   connection: Connection,

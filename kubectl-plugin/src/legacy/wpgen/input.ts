@@ -13,7 +13,10 @@ import { PluginError } from '../../base/plugin-error.ts';
 
 const KINDS = ['Deployment', 'ReplicaSet', 'DaemonSet', 'StatefulSet', 'Job', 'CronJob'];
 
-/** Returns where wpgen reads images. Unlike Kubewarden's wpgen, it cannot read from containerd or Singularity. */
+/**
+ * Returns the options with which wpgen reads images. Without `--image-src`, wpgen looks for an image in a file, in
+ * Docker, in Podman and in a registry, in that order.
+ */
 export function imageOptionsOf(options: CommandOptions): ImageOptions {
   return parseImageOptions(options, {
     sources: ['file', 'docker', 'podman', 'registry'],

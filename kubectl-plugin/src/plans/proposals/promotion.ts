@@ -1,5 +1,5 @@
-// Builds the plan of the command `promote`. The plugin only puts a label on the proposal. The controller then creates
-// the policy and deletes the proposal.
+// Builds the plan of the command `promote`. The plugin writes only to the proposal: it adds the promote label, and any
+// rules that the options ask for. The controller then creates the policy and deletes the proposal.
 import { isDeepStrictEqual } from 'node:util';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
@@ -248,8 +248,8 @@ function describeReview(proposal: WorkloadPolicyProposal): readonly string[] {
 }
 
 /**
- * Points out the paths in the new policy that help an attacker and that few workloads need, such as a package manager.
- * Returns one line for each such container, with the command that removes a path.
+ * Points out the paths in the new policy that the workload may not need, or that help an attacker, such as a package
+ * manager. Returns one line for each container with such paths, with the command that removes a path.
  */
 function describeUnusualPaths(
   proposal: WorkloadPolicyProposal,

@@ -50,7 +50,7 @@ export function parseChosenCommands(
 
 /**
  * Returns a plan to store in a proposal which commands the user wants to allow for one program. These commands take the
- * place of all that learning has recorded for the program, or records later.
+ * place of those that learning has recorded, or records later, for the application's calls of that program.
  */
 export async function planChosenCommands(
   connection: Connection,

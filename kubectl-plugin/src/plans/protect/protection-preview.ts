@@ -56,8 +56,8 @@ export function listPreviewed(target: PreviewTarget) {
 }
 
 /**
- * Yields the general warnings about applying a policy to all pods of these namespaces: about kube-system, about pods
- * that chroot into the node, and about read-only volumes that another container can write.
+ * Yields the general notes about applying a policy to the pods of these namespaces: about kube-system, Runtime
+ * Enforcer's own pods, pods that chroot into the node, and read-only volumes that another container can write.
  */
 export function* previewReach(
   targets: readonly PreviewTarget[],

@@ -134,7 +134,7 @@ async function readFacts(client: ApiClient, writes: readonly PolicyWrite[]) {
     proposals: proposals.byNamespace,
     areProposalsHidden: !proposals.isComplete,
     events: events && Map.groupBy(events, ({ podNamespace }) => podNamespace),
-    /** One warning for each kind of data that could not be read. */
+    /** Warnings about the data that could not be read. The same warning can occur several times. */
     gaps: [...gaps, ...errors.map(({ message }) => describeUnknownDenials(message))],
   };
 }
@@ -173,8 +173,8 @@ function findWitness({ policy, policies }: PreviewTarget, evidence: Evidence): W
 }
 
 /**
- * Returns a pair for each affected namespace: the existing policy that holds the violations, and the spec that will
- * apply there after the write.
+ * Returns a pair for each affected namespace that already has the policy or its trial: the existing policy that holds
+ * the violations, and the spec that will apply there after the write.
  */
 function listPolicyChanges({ targets, evidence }: PolicyWrite): PolicyChange[] {
   return targets.flatMap((target) => {

@@ -62,11 +62,11 @@ export interface PolicyWrite {
   /** Each affected namespace, with the policy that it will have after the write. */
   readonly targets: readonly (NamespaceState & PreviewTarget)[];
   /**
-   * Says whether the violations of the policy or those of its trial show what this write will begin to deny. It is set
-   * only if the write switches the policy to protect mode, or adds rules to a policy in protect mode.
+   * Says where to find the violations that show what this write will begin to deny. It is set only if the policy is in
+   * protect mode afterwards, and the write changes its mode, adds rules, or applies the policy to further pods.
    */
   readonly evidence: Evidence | undefined;
-  /** The time since which the policy has had its present rules, in milliseconds since 1970. */
+  /** The time since which the policy has had its present rules, in ms since 1970. It is Infinity for a new policy. */
   readonly rulesSinceMs: number;
   /**
    * Whether the write records that the rules have changed now. The time for which the workloads have been monitored is

@@ -1,5 +1,5 @@
 // Builds the plan of `protect cluster`. `classifyRequest` decides which kind of change the user asks for, such as
-// adding rules or starting a trial, and this file has one function for each kind.
+// adding rules or starting a trial, and `toRuleEdit` builds the edit for that kind.
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   type LabelledNamespace,
@@ -84,8 +84,8 @@ interface RuleEdit {
   /** Whether new exceptions are added to the enforced rules or to the trial. */
   readonly part: 'enforced' | 'trial';
   /**
-   * Says whether a trial has tested the added rules (`trial`) or not (`none`). It is set only if the edit adds rules
-   * that are enforced at once.
+   * Says whether a trial has tested the added rules (`trial`) or not (`none`). It is set only if the edit adds rules to
+   * an existing policy itself, and not to its trial.
    */
   readonly evidence?: Evidence;
   readonly restartsEvidence: boolean;

@@ -1,6 +1,6 @@
 // Suggests commands for a workload that is not ready for protect mode. The commands allow what the workload runs, or
-// start recording its arguments. Users may paste them all and scripts run the first one, so no command here allows
-// anything broad or suspicious.
+// start recording its arguments. Users may paste them all, so no command here allows a suspected attack, or lets an
+// application run any shell command. A command can still be broad, for example by allowing the files of the host.
 import type { Advice, AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
 import type { BulkException, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-exceptions';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -21,8 +21,8 @@ type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkException; st
 export type AllowFacts = Parameters<typeof listBulkExceptions>[0];
 
 /**
- * Three of the reasons for which `policy allow --from-violations` does not allow a recorded shell command. None of them
- * marks the workload as attacked. The plugin then asks the user to review the shell command, instead of suggesting
+ * Three of the reasons for which `policy allow --from-violations -A` does not allow a recorded shell command. None of
+ * them marks the workload as attacked. The plugin then asks the user to review the shell command, instead of suggesting
  * `policy protect`.
  */
 const HELD_BACK: ReadonlySet<LeftCause | undefined> = new Set(['afterLoss', 'addition', 'droppedCaller']);
@@ -47,7 +47,8 @@ export class ReadinessAdvice {
 
   /**
    * Returns suggested commands that allow the programs which the workload runs. If their arguments are needed first,
-   * the commands start recording them. The result is empty if only a broad rule could allow the programs.
+   * the commands start recording them. The result is empty if the workload was deleted, or if there is no rule that the
+   * preview may suggest, such as for a shell that would have to be allowed for any command.
    */
   of(workload: WorkloadCheck): Paragraph[] {
     const { denied, observation, scopes } = workload;
@@ -78,7 +79,7 @@ export class ReadinessAdvice {
   /**
    * Returns a paragraph that asks the user to review those shell commands of the workload that may be an attack. It
    * deliberately has no command to paste. The result is empty if no narrow rule could allow any of those shell
-   * commands.
+   * commands. A shell command that is held back only because it seems to contain a token does not count.
    */
   adviseOnReview({ denied }: WorkloadCheck): Paragraph[] {
     const own = denied.flatMap(({ exec }) => this.#listShells().get(exec) ?? []);

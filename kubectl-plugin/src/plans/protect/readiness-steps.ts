@@ -239,12 +239,13 @@ function describeCost(denied: WorkloadCheck['denied']): string {
 }
 
 /**
- * Returns a list with the kubectl command that replaces the workload's pods. The list is empty if there is no such
- * command, as for a Job or a CronJob.
+ * Returns a list with the kubectl command that restarts the workload or deletes one of its pods. The list is empty if
+ * there is no such command, as for a Job or a CronJob.
  */
 function listRestarts({ workload, namespace, object, pods }: WorkloadCheck): string[] {
   const running = pods.filter((pod) => !isFinished(pod));
-  // If another object owns the workload, its controller would undo a `rollout restart`, so do not suggest that.
+  // If another object owns the workload, its controller may undo a `rollout restart`. So suggest deleting a pod
+  // instead.
   const words = findReplacement(
     { ...workload, namespace },
     object?.owner === undefined ? object : undefined,

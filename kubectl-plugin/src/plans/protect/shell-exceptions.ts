@@ -212,7 +212,7 @@ function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Eviden
 
 /**
  * Returns the `reason` for an exception, such as "/usr/bin/node was seen to start a shell". Several callers are only
- * counted, as in "3 programs were seen ...", because their paths are text that a tenant chooses.
+ * counted, as in "3 programs were seen to start a shell".
  */
 function describeCallers(steps: readonly Advice[]): string {
   const callers = [...new Set(steps.map(({ exec }) => exec.caller ?? 'a program'))];

@@ -1,7 +1,7 @@
-// Makes `protect --ready-after` wait until the status of each policy reflects the policy's last edit. For example, an
-// edit may have just disallowed a program that a finished Job needs, and an outdated status would not show that Job.
-// The Job would then go to protect mode too early, and later runs of the command never return a workload to monitor
-// mode.
+// Before `protect --ready-after` switches a policy to protect mode, it waits until the policy's status reflects the
+// last edit. For example, an edit may have just disallowed a program that a finished Job needs, and an outdated status
+// would not show that Job. The Job would then go to protect mode too early, and later runs of the command never return
+// a workload to monitor mode.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { poll } from '../../base/poll.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -19,9 +19,9 @@ interface FreshDraft extends Pick<Plan, 'refusal'> {
 }
 
 /**
- * Calls `readDraft` again and again until the status of each policy reflects the policy's last edit, which
- * `--ready-after` needs. If a status is still outdated at the timeout, the result has a warning, and a plan (`refusal`)
- * that makes the command fail.
+ * Calls `readDraft` again and again until each policy that `--ready-after` switches to protect mode has a status that
+ * reflects its last edit. If a status is still outdated at the timeout, the result has a warning, and a plan
+ * (`refusal`) that makes the command fail.
  */
 export async function readFreshDraft(readDraft: () => Promise<ProtectionDraft>): Promise<FreshDraft> {
   const current = await poll(STATUS_TIMEOUT_MS, async () => {

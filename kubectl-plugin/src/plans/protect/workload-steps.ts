@@ -45,8 +45,8 @@ export interface ManualStep {
   /** The arguments of a plugin command to suggest to the user for this workload. It is empty if no command helps. */
   readonly command: readonly string[];
   /**
-   * Set if the workload was skipped only because its learning is incomplete. With `--ignore-gaps`, it would be
-   * promoted.
+   * Set if the workload was skipped because its learning is incomplete. With `--ignore-gaps`, it would be promoted,
+   * unless the rules for `--restrict` cannot be derived.
    */
   readonly hasGaps?: true;
 }

@@ -208,7 +208,10 @@ function adviseOn(
   ];
 }
 
-/** Explains why the policy does not allow a file on a writable volume, and why `initFiles: Allow` would not help. */
+/**
+ * Explains why the policy does not allow a file on a writable volume. If `filling` shows that `initFiles: Allow` cannot
+ * cover that volume, the text says why.
+ */
 function describeFilling(filling: InitFilling | undefined): string {
   switch (filling?.kind) {
     case 'inMemory':
@@ -235,8 +238,8 @@ function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
   if (listPrinted(step.options, 'preview').length > 0)
     return [...signs, ...adviseOnNeed([step], 'preview', listAllowCommands([step], 'preview'))];
   if (finding.source === 'learning') {
-    // Only learning has seen this file. `explain` needs a violation to say anything about it, so suggest
-    // `proposal review`.
+    // Only learning has seen this file. `explain` takes the recorded facts about a file from violations, so suggest
+    // `proposal review`, which shows what was learned.
     const text =
       'No rule can be suggested yet, because the program was only seen during learning. Let the workload start the program in monitor mode, and then run "protect" with --dry-run again to get a suggested rule. To see what was learned:';
     return [

@@ -1,5 +1,5 @@
-// The plan of `policy allow NAME --from-violations -A`, which allows each workload of a cluster policy the shell commands
-// that monitor mode has recorded for it.
+// The plan of `policy allow NAME --from-violations -A`, which allows each workload of a cluster policy the shell
+// commands that monitor mode has recorded for it.
 import { isDeepStrictEqual } from 'node:util';
 import { type BulkException, toException } from '@runtime-enforcer/api/advice/bulk-exceptions';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
