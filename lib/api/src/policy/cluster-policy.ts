@@ -153,9 +153,9 @@ export function distinctNamespaces(policy: ClusterWorkloadPolicy): ReadonlySet<s
 }
 
 /**
- * Returns the namespaces whose copy of a cluster policy an edit may have changed, in the form of
- * {@link distinctNamespaces}. Most edits concern only one of hundreds of namespaces, so callers save work by skipping
- * the others.
+ * Returns the namespaces for which an edit of a cluster policy may have changed `executables` or the exceptions, in the
+ * form of {@link distinctNamespaces}. Changes of the policy's `mode`, `priority` and `namespaceSelector` are ignored.
+ * Callers save work by skipping the other namespaces.
  */
 export function editedNamespaces(
   policy: ClusterWorkloadPolicy,

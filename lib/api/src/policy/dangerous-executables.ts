@@ -22,7 +22,10 @@ const BY_NAME = new Map(
   }),
 );
 
-/** Looks up the risk of an executable by its file name, ignoring version numbers. */
+/**
+ * Looks up the risk of an executable by its file name. A version at the end of the name, as in `python3.11`, is ignored
+ * for dynamic loaders and for the programs that have `versions` in dangerous-executables.json.
+ */
 export function dangerOf(path: string): Danger | undefined {
   const name = fileNameOf(path);
   const exact = BY_NAME.get(name);

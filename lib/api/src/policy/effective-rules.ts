@@ -1,6 +1,6 @@
 /**
- * Computes the rules that a policy has for one container at one time. All code that decides, compares, warns or advises
- * takes {@link EffectiveRules}, so that no caller can overlook an exception or `allowPodMonitorUntil`.
+ * Computes the rules that a policy has for one container at one time. The functions that decide an exec take {@link
+ * EffectiveRules}, so that their callers do not overlook an exception or `allowPodMonitorUntil`.
  */
 import { finishSteps, type Steps } from '../base/steps.ts';
 import { type ExecutableRules, type PolicyMode, extendRules } from '../resources/container-rules.ts';

@@ -64,8 +64,8 @@ export interface InitVolume {
 }
 
 /**
- * The time at which a container first started in a pod sandbox, in milliseconds since 1970. If the exact time is not
- * known, `atMs` is an earlier time.
+ * The time at which a container first started in a pod sandbox, in milliseconds since 1970. If the time was read from
+ * the pod's status, it is only an estimate (see {@link readStatusRun}).
  */
 export interface ContainerStart {
   readonly container: string;
@@ -91,7 +91,7 @@ export interface Span {
 export interface InitTimes {
   /**
    * For each volume name, the spans of time in which only init containers could write the volume, the earliest first.
-   * There is one span for each time that the pod ran its init containers.
+   * If the pod has run its init containers several times, only the first and the latest known run have a span.
    */
   readonly spans: ReadonlyMap<string, readonly Span[]>;
   /**
@@ -130,9 +130,9 @@ export function readInitLayout(spec: InitSpec): InitLayout {
 }
 
 /**
- * Reads from a pod's status when its containers started, up to the first init container that has not succeeded. Only
- * the first init container's `startedAt` is used, because a restart overwrites that field. Each later container gets
- * the earliest time at which it can have started, which is when the preceding init container ended.
+ * Reads from a pod's status when its containers started, up to the first init container that has not succeeded. The
+ * first init container gets its `startedAt`. A later container gets the time at which the preceding init container
+ * ended, rounded up to the next second, because a restart of the later container overwrites its own `startedAt`.
  */
 export function readStatusRun({ initContainers }: InitLayout, status: InitStatus): InitRun {
   const states = new Map(status.initContainerStatuses?.map(({ name, state }) => [name, state]));
@@ -160,10 +160,10 @@ export function readStatusRun({ initContainers }: InitLayout, status: InitStatus
 }
 
 /**
- * Returns the earliest time at which a pod's init containers may have written a file. Normally that is
- * {@link START_LAG_MS} before the first init container's `startedAt`. If the pod was restarted, the result is no
- * earlier than the end of its previous containers, which could write files too. Returns undefined if that end is
- * unknown.
+ * Returns the earliest time at which a pod's init containers may have written a file. Normally that is {@link
+ * START_LAG_MS} before the first init container's `startedAt`. If the pod was restarted, the result is no earlier than
+ * the end of its previous containers, which could write files too. Returns undefined if that end is unknown or may lie
+ * after the start, or if the first init container has not started.
  */
 export function readEarliestBegin(layout: InitLayout, status: InitStatus): number | undefined {
   const { initContainerStatuses = [], containerStatuses, ephemeralContainerStatuses = [] } = status;

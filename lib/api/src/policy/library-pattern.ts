@@ -27,11 +27,15 @@ const SHARED_DIRECTORY =
 
 export interface LibraryEntries {
   /**
-   * A path or pattern that matches only this library, even after the generated part of its name has changed. It is
-   * undefined if the whole name is generated, because a pattern would then match the directory's other libraries too.
+   * A path or pattern that matches this library, even after the generated part of its path has changed. For a library
+   * in a generated directory, it can match everything below that directory. It is undefined if no pattern is valid, or
+   * if the whole name is generated, because a pattern would then match the directory's other libraries too.
    */
   readonly own: ExecutablePath | PathPattern | undefined;
-  /** A wider pattern that also matches the other libraries in the same directory, or undefined if none is valid. */
+  /**
+   * A wider pattern that also matches the other libraries in the same directory. It is undefined if no suitable pattern
+   * exists, or if it would equal `own`.
+   */
   readonly directory: PathPattern | undefined;
 }
 

@@ -90,7 +90,8 @@ export type Decision =
 
 /**
  * Records that a decision looked at one field of `executables`, such as `drift` or `allowed`. `holds` is true if that
- * field is switched on or, for a list, if one of its items matches the exec.
+ * field is switched on or, for a list, if one of its items matches the exec. For `shells`, it is true if the exec
+ * starts a shell or a wrapper. For `memoryFiles`, it is false if the exec is spared as a shared mapping.
  */
 export interface MatcherStep {
   readonly setting: SettingName;

@@ -85,8 +85,8 @@ export function isUnderstood({ reason, fileState, loadedAs }: RecordedExec): boo
 
 /**
  * Decides whether the given rules would allow a recorded exec. If the file's state was not recorded, the file counts as
- * unchanged. If the record has a value that only a newer release knows, its path is ignored, so no listed path can
- * allow it.
+ * unchanged, unless the record has the reason `Changed`. If the record has a value that only a newer release knows, its
+ * path is ignored, so no listed path can allow it.
  */
 export function decideRecorded(rules: EffectiveRules, exec: RecordedExec, steps?: MatcherStep[]): Decision {
   return withRecordedReason(decide(rules, toRecordedAttempt(exec), undefined, steps), exec);

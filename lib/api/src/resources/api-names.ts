@@ -27,13 +27,13 @@ export const CLUSTER_POLICY_LABEL = `${GROUP}/cluster-policy`;
 /** Policy annotation: a JSON summary of what learning had observed when the policy was promoted from its proposal. */
 export const EVIDENCE_ANNOTATION = `${GROUP}/evidence`;
 /**
- * On a namespace, the values `warn` and `deny` of this label require new pods to name a policy. On a pod, the value
- * `exempt` lifts that requirement.
+ * On a namespace, the value `deny` of this label rejects a new pod that neither names a policy nor has {@link
+ * NAMESPACE_DEFAULT_ANNOTATION}, and `warn` only warns about such a pod. On a pod, `exempt` lifts that check.
  */
 export const REQUIRE_POLICY_LABEL = `${GROUP}/require-policy`;
 /**
- * Pod annotation: the namespace's default policy that covered the pod when it was created. The admission webhook sets
- * it in namespaces that require a policy.
+ * Pod annotation: the namespace's default policy, or its own policy for all pods, that covered the pod when it was
+ * created. The admission webhook sets it in namespaces that require a policy.
  */
 export const NAMESPACE_DEFAULT_ANNOTATION = `${GROUP}/namespace-default`;
 /**
@@ -66,7 +66,7 @@ export const GRANTED_AT_ANNOTATION = `${GROUP}/granted-at`;
  * digest of that annotation. See temporary-exceptions.ts.
  */
 export const TEMPORARY_EXCEPTIONS_KEY = `${GROUP}/temporary-exceptions`;
-/** The field manager (in `managedFields`) that the plugin uses for all writes except those of temporary exceptions. */
+/** The field manager (in `managedFields`) that the plugin uses, unless a write stores new temporary exceptions. */
 export const PLUGIN_MANAGER = 'kubectl-runtime_enforcer';
 /**
  * The field manager with which temporary exceptions are written. It differs from {@link PLUGIN_MANAGER} because Flux

@@ -1,6 +1,6 @@
 /**
- * This file holds the limits on what the resources may contain. The CRDs state the same numbers, and a test compares
- * them.
+ * This file holds the limits on what the resources may contain. The CRDs repeat most of these numbers, and a test
+ * compares some of them. Other limits, such as `MAX_MERGED_CHARACTERS`, are checked only in code.
  */
 
 export const MAX_CONTAINERS = 64;
@@ -32,7 +32,10 @@ export const MAX_LEARNED_PATHS = 100;
 export const MAX_LEARNED_BYTES = 16 * 1024;
 /** The most pod names, and the most node names, that a proposal records for one learned program. */
 export const MAX_OBSERVED_NAMES = 10;
-/** The most nodes in each list of a policy's status. If there are more, the last entry says that the list was cut. */
+/**
+ * The most entries in each list of nodes in a policy's status. If this many nodes or more are failed or transitioning,
+ * one entry says that the list was cut.
+ */
 export const MAX_STATUS_NODES = 20;
 /**
  * The most nodes that a status names as unable to run an agent. There can be many: on Fargate, each pod has its own.

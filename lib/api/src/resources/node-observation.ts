@@ -14,8 +14,8 @@ export interface NodeObservation extends Observation {
    */
   readonly proposalUid?: string;
   /**
-   * The programs that the container's probes and hooks run. An agent sends one report for each learned program of a
-   * container, and only one of those reports has this field.
+   * The programs that the container's probes and hooks run. An agent sends one report for each learned program, and
+   * sets this field only once for each running container, in the report of the program that it is recording then.
    */
   readonly hookCommands?: readonly HookCommand[];
 }

@@ -14,7 +14,7 @@ import {
 } from '../schema/validators.ts';
 import { timestamp } from '../schema/timestamp.ts';
 
-/** The part of Kubernetes' ObjectMeta that the product reads or writes. */
+/** The fields of Kubernetes' ObjectMeta that a parsed resource keeps. */
 export interface ObjectMeta {
   readonly name: string;
   readonly namespace: string;
@@ -29,7 +29,8 @@ export interface ObjectMeta {
 }
 
 /**
- * A Kubernetes owner reference. An agent writes only the kind and the name, and the admission webhook adds the rest.
+ * A Kubernetes owner reference. Only the kind and the name are required, because the admission webhook adds the rest to
+ * a proposal's reference that lacks it.
  */
 export type OwnerReference = ValueOf<typeof ownerReference>;
 
@@ -39,7 +40,7 @@ const MAX_ENTRIES = 1000;
 
 const short = text({ max: 253 });
 const textMap = mapOf(text({ max: 317 }), text({ max: MAX_VALUE_CHARACTERS }), { max: MAX_ENTRIES });
-/** Accepts any value and drops it. It is used for the fields that the product neither reads nor writes. */
+/** Accepts any value and drops it. Code that needs such a field reads it from the unparsed object. */
 const ignored: Check<never> = () => null;
 
 const ownerReference = object(

@@ -52,7 +52,7 @@ function listItems(data: unknown): readonly unknown[] | undefined {
 
 /**
  * Parses the WorkloadPolicies of a file. The whole file is rejected if it has an invalid policy, two policies with the
- * same name, or no policy.
+ * same namespace and name, or no policy.
  */
 export function parsePolicyDocuments(source: SourceFile): Documents<WorkloadPolicy> {
   return parseDocuments(source, parseWorkloadPolicy);
@@ -60,7 +60,7 @@ export function parsePolicyDocuments(source: SourceFile): Documents<WorkloadPoli
 
 /**
  * Parses the proposals of a file. The whole file is rejected if it has an invalid proposal, two proposals with the same
- * name, or no proposal.
+ * namespace and name, or no proposal.
  */
 export function parseProposalDocuments(source: SourceFile): Documents<WorkloadPolicyProposal> {
   return parseDocuments(source, parseWorkloadPolicyProposal);

@@ -38,6 +38,7 @@ export function* findLimitError(
 /**
  * Checks that each container's lists stay within their size limits even if all exceptions apply at once. This worst
  * case is assumed because exceptions select by workload and image, and a pod's author can choose both.
+ * `allowedShellCommands` is left to `findExcessiveTable`.
  */
 function* exceptionProblem({
   rulesByContainer,

@@ -52,8 +52,8 @@ export function isOverriding({ mode, executables }: PolicyException): boolean {
 }
 
 /**
- * Yields each combination of a workload and an image whose rules the `changed` exceptions can affect. Each combination
- * is yielded once, and has a workload, an image or both.
+ * Yields the workloads and images that the `changed` exceptions name, each once. If one exception names a workload and
+ * another an image, and both set the mode or an on/off setting, their combination is yielded too.
  * @param all the exceptions of the old and of the new version of the policy
  */
 export function* listScopes(

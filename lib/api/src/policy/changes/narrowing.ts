@@ -32,7 +32,7 @@ import { OTHER_CONTAINERS } from './rule-changes.ts';
 
 /**
  * The most times that a container's old and new rules are compared for one edit of a policy. The limit bounds the work
- * that a tenant can cause. Even an edit that changes 1,000 exceptions stays below it.
+ * that a tenant can cause. A changed exception can need one comparison for each container that the policy names.
  */
 const MAX_COMPARISONS = 4_000;
 const DECIDING_SWITCHES = SWITCH_NAMES.filter((name) => SETTINGS[name].effect !== 'reports');
@@ -49,9 +49,9 @@ const EXEMPTING_LISTS: ReadonlySet<string> = new Set([
 /** The settings that decide which libraries a process may load, as opposed to which programs it may start. */
 const LOAD_SETTINGS: ReadonlySet<SettingName> = new Set(['libraries', 'memoryFiles', 'allowedLibraries']);
 /**
- * The fields of the rules that decide which files may run. If a container has `shells: Deny`, changing these fields
- * does not change which shell commands are reported. That rule reports a shell command even if the shell's file is
- * allowed.
+ * The fields of the rules that decide which files may run. If a container has `shells: Deny`, changing these fields is
+ * assumed not to affect shell commands. That rule reports the application's unlisted shell commands even if the shell's
+ * file is allowed.
  */
 const FILE_SETTINGS: ReadonlySet<SettingName> = new Set([
   'allowed',
@@ -107,9 +107,9 @@ export function* findNarrowedScopes(before: WrittenRules, after: WrittenRules): 
 }
 
 /**
- * Finds the temporary exceptions that allow more than the permanent rules of `spec`. Monitor mode does not report what
- * such an exception allows, so violations stay hidden until it ends. Returns each exception's end time, and the
- * workload, image and container that it names.
+ * Finds the exceptions with an end time that allow more than the permanent rules of `spec`. Monitor mode does not
+ * report what such an exception allows, so violations stay hidden until it ends. Returns each exception's end time, and
+ * the workload, image and container that it names.
  */
 export function* findHidingRules(
   exceptions: readonly PolicyException[],

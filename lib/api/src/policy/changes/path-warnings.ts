@@ -27,9 +27,7 @@ const VARIABLE =
 /** Matches a path that seems to include arguments: an option, a second path, or a word after a program in `bin`. */
 const ARGUMENTS = / (?:--?\w|\.?\/)|\/s?bin\/[^/ ]+ \S/;
 
-/**
- * Matches paths with only ordinary characters, as nearly all are. Such paths have none of the mistakes checked here.
- */
+/** Matches paths with only ordinary characters, as nearly all are. `mistakeIn` would find no mistake in them. */
 const ORDINARY = /^[\w/.+-]*$/;
 
 const DATED =
@@ -76,7 +74,10 @@ function* listWarnings(spec: WarnedSpec): Generator<string | undefined, undefine
   }
 }
 
-/** Returns the {@link pathWarnings} for the copies of a cluster policy in all namespaces, without repeats. */
+/**
+ * Returns the {@link pathWarnings} for the copies of a cluster policy in all namespaces, without repeats. If the policy
+ * has a trial, the rules are checked as they will be once the trial is adopted.
+ */
 export function clusterPolicyWarnings(policy: ClusterWorkloadPolicy): readonly string[] {
   return finishSteps(findClusterWarnings(policy, distinctNamespaces(policy)));
 }

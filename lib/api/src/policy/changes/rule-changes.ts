@@ -150,7 +150,7 @@ export type ChangedRules =
 
 /**
  * Adds paths, patterns, commands and on/off fields such as `drift` to a container's rules. If the container has no
- * rules of its own, it gets new rules with `extendsDefault`.
+ * rules of its own, it gets new rules, which have `extendsDefault` if the policy has `defaultRules`.
  * @param missing what to do if the policy has neither rules for the container nor `defaultRules`: return an error
  * (`refuse`), or `add` the container
  */

@@ -1,5 +1,5 @@
-// Edits the list of a policy's exceptions. Each function returns a new list. Exceptions that have ended stay in the
-// list unless it is full. Removing them is left to the controller, which records their end in Events.
+// Edits the list of a policy's exceptions. Each edit returns a new list. Exceptions that have ended stay in the list
+// unless it is full. The controller removes the temporary ones, and records their end in Events.
 import { isDeepStrictEqual } from 'node:util';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { MAX_EXCEPTIONS, type PolicyException } from '../../resources/policy-exception.ts';

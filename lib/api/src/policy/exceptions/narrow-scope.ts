@@ -97,8 +97,8 @@ function toWorkloadScope({
 /**
  * Returns the workload or image for which a violation should be allowed through an exception. Editing the policy's
  * rules instead would also loosen them for other workloads. An exception is needed for a cluster policy, and for a
- * namespace-wide policy that denies shells. Returns undefined for other policies, or if neither workload nor image is
- * known.
+ * policy with `allPods` or `namespaceDefault` that denies shells. Returns undefined for other policies, or if no
+ * suitable workload or image is known.
  */
 export function scopeFor(
   policy: WorkloadPolicy,

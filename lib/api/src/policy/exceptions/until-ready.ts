@@ -1,5 +1,5 @@
 // Handles the exceptions with which `protect --ready-after` keeps a workload in monitor mode until it is ready. They
-// are ordinary exceptions, so every release enforces them in the same way. Only their `reason` shows that a later run
+// are ordinary exceptions, so agents need no special code to enforce them. Only their `reason` shows that a later run
 // of that command may remove them.
 import { isDeepStrictEqual } from 'node:util';
 import type { Steps } from '../../base/steps.ts';

@@ -6,8 +6,8 @@ import { type CommandStructure, findAddedPart, type ShellCommand, structureOf } 
 import { findPatterns } from './value-patterns.ts';
 
 /**
- * How many commands that differ only in their values, such as `gzip a` and `gzip b`, are enough to suggest a rule. A
- * further such command is kept only if it would change the suggested rule.
+ * How many commands that differ only in their values, such as `gzip a` and `gzip b`, count as a full sample. A further
+ * such command is kept only if it would change what is known about the values. A rule can be suggested from fewer.
  */
 export const SAMPLE_OF_SHAPE = 6;
 
@@ -20,9 +20,8 @@ export interface SampleLimits {
    */
   readonly additions: number;
   /**
-   * The most commands to keep in total. It is higher than `regular` plus `additions`, to leave room for an original
-   * command that arrives after its injections. Without `ping a`, for example, `ping a; id` would not be recognized as
-   * an injection.
+   * The most commands to keep in total. An original command that arrives after its injections may exceed the other
+   * limits, but not this one. Without `ping a`, for example, `ping a; id` would not be recognized as an injection.
    */
   readonly all: number;
 }

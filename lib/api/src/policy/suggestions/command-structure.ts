@@ -1,7 +1,6 @@
 // Splits a shell command into its structure, which a suggested rule keeps, and its values, which placeholders may
-// replace. The agent reads every shell command with this code, and a command may be injected or truncated, so it is a
-// single pass that accepts any input. The folder shell/ decides whether a rule is safe and whether a command matches
-// it.
+// replace. The agent reads recorded shell commands with this code, and a command may be injected or truncated, so the
+// code accepts any input. The folder shell/ decides whether a rule is safe and whether a command matches it.
 import { setNewest } from '../../base/bounded-map.ts';
 import { redactCommand } from '../../credentials/redaction.ts';
 import { withoutGeneratedNames } from '../../paths/generated-name.ts';

@@ -158,7 +158,7 @@ export function showCommand({ command }: ShellCommand): string {
   return showMarks(shellCommandIn(command) ?? command.join(' '));
 }
 
-/** Returns the shell command of an exec as it is shown to a user, or undefined if no shell command was recorded. */
+/** Formats the command of an exec with {@link showCommand}. Returns undefined if the arguments were not recorded. */
 export function shellCommandOf(exec: RecordedExec): string | undefined {
   const command = toShellCommand(exec);
   return command && showCommand(command);

@@ -14,7 +14,10 @@ import { compileShellCommands } from '../../shell/table-compiler.ts';
  * this share of its limits, so that room is left for shell commands that have not been seen yet.
  */
 const USABLE_SHARE = 0.75;
-/** The limit for all shell commands of a policy, counting repeats. Kubernetes stores at most 1.5 MiB for an object. */
+/**
+ * The room that is assumed for all shell commands of a policy, counting repeats. Validation does not check this number,
+ * but Kubernetes stores at most 1.5 MiB for an object.
+ */
 const MAX_REPEATED_CHARACTERS = 1024 * 1024;
 
 export const SIGN_IS_DENIED = 'a new credential that begins with -, +, @ or = will be denied';

@@ -10,7 +10,8 @@ import { type CommandStructure, NUMBER, type Piece, PLAIN_WORD, programsOf } fro
 export interface ValuePattern {
   /**
    * The fixed text before the placeholder, such as `--out=` or `/data/`. A NUL character in this text stands for a
-   * credential. Apart from `?`, the text has no character that needs shell quoting.
+   * credential. Apart from `?`, the text has no character that needs shell quoting. For a generated program name, or a
+   * word with a variable or a wildcard, it can have such characters, but it is then not written into a rule.
    */
   readonly prefix: string;
   /**
@@ -36,7 +37,8 @@ export interface ValuePattern {
 const MONTHS =
   'Jan(?:uary)?|Feb(?:ruary)?|Mar(?:ch)?|Apr(?:il)?|May|June?|July?|Aug(?:ust)?|Sep(?:tember)?|Oct(?:ober)?|Nov(?:ember)?|Dec(?:ember)?';
 /**
- * Matches a year (also at the start of a timestamp), a date with a two-digit year, a time of day, or a month's name.
+ * Matches a year from 2020 to 2039 (also at the start of a timestamp), a date with a two-digit year, a time of day, or
+ * a month's name.
  */
 const DATE = new RegExp(
   String.raw`(?<![\dx])20[23]\d(?![\dx])|(?<!\d)(?:20)?[23]\d(?:0[1-9]|1[0-2])(?:[0-3]\d|(?<=\d{6})(?!\d))|` +
