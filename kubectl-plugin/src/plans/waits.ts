@@ -1,5 +1,6 @@
 // Waits until a changed policy or cluster policy is in force on the nodes. An up-to-date status does not prove that,
-// because a GitOps tool may have undone the change. So each wait also checks that the change is still there.
+// because a GitOps tool may have undone the change. So a wait that is given the `change` also checks that the change is
+// still there.
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { NamespaceIssue } from '@runtime-enforcer/api/resources/cluster-policy-status';

@@ -150,7 +150,8 @@ function isSameList(one: readonly PolicyException[], other: readonly PolicyExcep
 }
 
 /**
- * Returns a function that edits the exceptions of a policy or a cluster policy, and returns undefined if none changes.
+ * Returns a function that edits the exceptions of a policy or a cluster policy. That function returns the edited
+ * object, or undefined if no exception changes.
  */
 export function toExceptionChange(edit: ExceptionEdit, part: 'enforced' | 'trial' = 'enforced'): Change {
   return (object) => {

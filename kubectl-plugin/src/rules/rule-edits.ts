@@ -40,7 +40,10 @@ export interface RuleChange {
   readonly verb: 'allow' | 'deny' | 'extend' | 'detach';
   readonly container: string;
   readonly settings: Settings;
-  /** Lets `allow` add a container that the policy does not list yet, instead of failing. */
+  /**
+   * Lets `allow` add a container that the policy does not list yet. Without this field, that fails unless the policy
+   * has default rules.
+   */
   readonly addsContainer?: boolean;
   /** Limits the change to a workload or an image. Such a change is written as an exception. */
   readonly scope?: NarrowScope | undefined;

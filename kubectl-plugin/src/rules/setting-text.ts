@@ -15,7 +15,7 @@ import type { RuleChange } from './rule-edits.ts';
 
 const ALL_LISTS: readonly string[] = ALL_LIST_NAMES;
 
-/** Parses `NAME=VALUE`, `LIST+=ENTRY` or `LIST-=ENTRY`. Throws a UsageError. */
+/** Parses `NAME=VALUE`, `LIST+=ENTRY` or `LIST-=ENTRY`. Throws a UsageError if the text is invalid. */
 export function parseChange(container: string, text: string): RuleChange {
   const [, name = '', operator, value = ''] = /^(\w+)([+-]?=)(.*)$/s.exec(text) ?? [];
   if (name === 'extendsDefault' && operator === '=' && (value === 'true' || value === 'false'))

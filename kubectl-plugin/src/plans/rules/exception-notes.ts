@@ -27,8 +27,9 @@ import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 
 /**
- * Describes which containers each new exception covers at present, and warns if it matches none. All exceptions must
- * name the same namespace, or all must name no namespace.
+ * Describes which containers each new exception covers at present. Warns if an exception matches no container, unless
+ * it names an existing workload that has no pods now. All exceptions must name the same namespace, or all must name no
+ * namespace.
  */
 export async function describeCoverage(
   client: ApiClient,
@@ -73,7 +74,8 @@ async function readOrigin(
 }
 
 /**
- * Returns whether the exception names an existing workload and container, even one without pods, like an idle CronJob.
+ * Returns whether the exception names an existing workload and container, even if the workload has no pods, like an
+ * idle CronJob. Returns false if the exception names an image, or names no namespace.
  */
 async function fitsTemplate(
   client: ApiClient,
@@ -110,8 +112,8 @@ export interface ChangedPolicy {
   /** The WorkloadPolicy as the nodes will load it. For a cluster policy, this is its copy in one namespace. */
   readonly policy: WorkloadPolicy;
   /**
-   * The stored exceptions of the policy, or of its cluster policy. An exception without a namespace applies in all
-   * namespaces.
+   * The stored exceptions of the policy. For a cluster policy, these are the exceptions that apply to the copy in
+   * `policy`. An exception without a namespace applies in all namespaces.
    */
   readonly exceptions: readonly PolicyException[];
 }

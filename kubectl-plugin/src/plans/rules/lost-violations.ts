@@ -55,7 +55,8 @@ export function findEvidence(lost: readonly ViolationItem[], next: WorkloadPolic
 }
 
 /**
- * Returns whether the violation is about a program that the container wrote, or a shell that the application started.
+ * Returns whether the violation is about a program that the container may have written, such as a file on a writable
+ * volume, or about a shell that the application started.
  */
 function isSuspect({ record }: ViolationItem): boolean {
   const cause = causeOf(record);

@@ -77,8 +77,8 @@ export interface ViolationChoice {
 }
 
 /**
- * Returns the function that computes which rules `policy allow --from-violations` adds to a policy. These are the
- * narrowest rules that allow the violations which the user has selected.
+ * Returns the function that computes which rules `policy allow --from-violations` adds to a policy, to allow the
+ * violations that the user has selected. A violation for which the command may add no rule gets a warning instead.
  */
 export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] {
   return async (context) => {
@@ -303,8 +303,9 @@ const UNRESOLVED_TEXTS: Readonly<Record<NonNullable<Advice['entry']>['kind'], st
 };
 
 /**
- * Returns the policies whose violations the command considers: the named policy, or with `-A` all copies of its cluster
- * policy.
+ * Returns the policies whose violations the command considers. That is the named policy, or with `-A` the copies of its
+ * cluster policy in all namespaces: the copies for the trial if the named policy is a trial, and otherwise the enforced
+ * copies.
  */
 async function listReachedPolicies({
   connection,
@@ -383,7 +384,8 @@ export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['requ
 
 /**
  * Warns of each added path or pattern that does not allow its file, or may stop allowing it after a restart.
- * @throws PluginError if none of the added paths and patterns would allow its file
+ * @throws PluginError if none of the added paths and patterns would allow its file, unless the change also sets
+ *   `foreignRoot`
  */
 function reviewAllowed(
   { policy: before, isEverywhere }: RequestContext,

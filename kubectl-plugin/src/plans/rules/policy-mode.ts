@@ -158,7 +158,7 @@ function withContainerMode(policy: KubeObject, container: string, mode: PolicyMo
 
 /**
  * Throws a PluginError if the policy is the copy of a cluster policy, whose mode cannot be set for one namespace. The
- * admission webhook would refuse the change too, but this error can name the right command.
+ * chart's ValidatingAdmissionPolicy would refuse the change too, but this error can name the right command.
  */
 function refuseManaged(policy: KubeObject, mode: PolicyMode): void {
   const manager = storedManagerOf(policy);

@@ -1,5 +1,5 @@
 // Warns of the containers that will have programs denied once the policies are prepared for a rollback to an earlier
-// release. Each warning suggests replacement rules that the earlier release supports.
+// release. If the earlier release supports rules that can replace the lost ones, the warning suggests those rules.
 import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { type EffectiveRules, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { shellAccessOf } from '@runtime-enforcer/api/policy/shell-access';
@@ -158,8 +158,9 @@ function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
 }
 
 /**
- * Returns the narrowest rules that allow these shell commands (`entries`) and that the release `version` supports.
- * `settings` is empty if that release has no such rules.
+ * Returns the narrowest replacement for these shell commands (`entries`) in the release `version`. If the replacement
+ * may allow less than the shell commands do, `cost` says what stays denied. `settings` is empty if no replacement is
+ * found.
  */
 function findShellSubstitute(
   { version, after }: Outlook,

@@ -44,7 +44,8 @@ import { pluginPrefix } from '../../base/programs.ts';
  * Returns a plan that prepares the policies' exceptions for a rollback to the release `version`, and warns of the
  * containers that this affects. The CRDs of that release drop the fields that they do not know, and an exception that
  * lost its workload, image or end time would cover more than intended. So the plan removes each exception with such a
- * field. If the release only lacks `initFiles` or rejects a shell command, the plan removes just that setting.
+ * field. If the release only lacks `initFiles` or rejects a shell command, the plan removes just that setting. The
+ * exceptions of a trial are left as they are.
  */
 export async function planRollback(
   connection: Connection,

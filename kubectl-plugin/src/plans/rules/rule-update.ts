@@ -1,6 +1,7 @@
 // Builds the plan that `policy allow`, `policy deny` and `policy set` share. A permanent change for every pod goes into
-// the policy's own rules. A change becomes an exception if it has an end time, if it is limited to a workload or an
-// image, or if the policy is the copy of a cluster policy.
+// the policy's own rules. An added rule becomes an exception if it has an end time, if it is limited to a workload or
+// an image, or if the policy is the copy of a cluster policy. A removed rule is also taken out of the matching
+// exceptions.
 import { findListedTokens, TOKEN_CAVEAT } from '@runtime-enforcer/api/credentials/token-shape';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import {
@@ -104,8 +105,8 @@ export interface RuleUpdate {
   /** Set by `-A`: the exceptions that are added to a cluster policy apply in all namespaces. */
   readonly isEverywhere?: boolean;
   /**
-   * Computes the changes to make. It runs only once, and not again when a write is retried after a conflict, so the
-   * command never allows a path that it has not printed.
+   * Computes the changes to make. It runs only once, and not again when a write is retried after a conflict, so a retry
+   * cannot add a path that the warnings and the report leave out.
    */
   readonly request: (context: RequestContext) => RuleRequest | Promise<RuleRequest>;
 }
@@ -247,8 +248,8 @@ function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: R
 }
 
 /**
- * Returns two warnings about an update: which violations it deletes, and which recorded shell commands it starts to
- * deny. Allowing a program always deletes its violation, so the first warning lists only the violations that may be
+ * Warns of the violations that an update deletes, and of the recorded shell commands that it starts to deny. It is
+ * normal that allowing a program deletes its violation, so the first warning lists only the violations that may be
  * evidence of an attack.
  */
 async function warnOfRecords(
@@ -301,7 +302,7 @@ function toRuleEdit(
   );
   const { since, ...lasting } = exception;
   // An exception with `--for` is marked as temporary, which stores it in the policy's metadata instead of its spec. The
-  // exceptions of a trial always stay in the spec, because a trial denies nothing.
+  // exceptions of a trial are never marked, and stay in the spec.
   const common =
     since !== undefined && source.part === 'enforced' ? { ...exception, temporary: true as const } : lasting;
   const removals = changes.filter(({ verb }) => withdraws || verb === 'deny');
@@ -384,8 +385,9 @@ function withChanges(
 }
 
 /**
- * Throws a PluginError that explains why the command found nothing to remove from the exceptions. Usually the user
- * named the wrong workload or namespace, or the program is allowed by the policy's own rules and not by an exception.
+ * Throws a PluginError that explains why the command found nothing to remove from the exceptions. For example, the user
+ * named the wrong workload, or the program is allowed by the policy's own rules and not by an exception. Does nothing
+ * if `withdrawals` is empty.
  */
 function refuseFutileWithdrawal(
   source: RuleSource,
@@ -454,8 +456,9 @@ function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: rea
 }
 
 /**
- * Returns the lines that report how each container's rules change. A real run prints `added`, which lists what was
- * added. A dry run prints `result`, which lists each change and the rules that would result from it.
+ * Returns the lines that report how each container's rules change. `added` lists what was added, and a real run prints
+ * it if the plugin chose the paths (`listsEntries`). A dry run prints `result`, which lists each change. For a change
+ * of the policy's own rules, `result` also shows the resulting rules.
  */
 function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, excepted }: RuleEdit) {
   const rules = allRules(after.spec);

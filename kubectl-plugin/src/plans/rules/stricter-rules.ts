@@ -19,9 +19,10 @@ import { withRulesSince } from '../protect/unseen-starts.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
 
 /**
- * Updates a policy, and copies the changed rules into its last-applied-configuration annotation. A later sync from git
- * may remove the exceptions that came with these rules. Because of the annotation, that sync also removes the rules,
- * which would otherwise deny what the workloads need.
+ * Updates a policy, and copies the changed rules into its last-applied-configuration annotation. A later client-side
+ * apply may remove the exceptions that came with these rules. Because of the annotation, that apply also removes the
+ * rules, which would otherwise deny what the workloads need. For a policy that is applied server-side, `handle.update`
+ * has the same effect, because it makes the applying tool the owner of the changed fields.
  * @param restartsEvidence whether to record that the rules changed now, so the time in monitor mode starts again
  */
 export async function writeRules(
@@ -51,8 +52,9 @@ export async function createWithRules(
 }
 
 /**
- * Warns that the next `kubectl apply` of the policy's file will remove the new rules. If a known tool such as Argo CD
- * manages the policy, `withGitWarnings` prints the warning instead.
+ * Warns that the next client-side `kubectl apply` of the policy's file will remove the new rules, if the policy was
+ * applied in that way. If the policy is applied server-side, or a known tool such as Argo CD manages it,
+ * `withGitWarnings` prints a warning instead.
  */
 export function describeNextApply(
   { title, name, namespace }: ObjectHandle,

@@ -38,8 +38,8 @@ export interface Withdrawal {
   readonly wanted: PolicyException;
   /**
    * Says which exceptions are edited. `same` selects those that name the same namespace, workload, image and container
-   * as `wanted`. `within` also selects narrower ones, such as an exception for one workload if `wanted` names only its
-   * namespace.
+   * as `wanted`. `within` needs the same namespace and container too, but also selects an exception that names a
+   * workload or an image where `wanted` names none. Exceptions that have ended are never edited.
    */
   readonly reach: 'same' | 'within';
 }

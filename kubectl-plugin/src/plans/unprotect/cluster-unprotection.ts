@@ -1,4 +1,5 @@
-// The plans of `unprotect cluster`. They stop the denials first, and delete the policy afterwards.
+// Builds the plans of `unprotect cluster`, which deletes a cluster policy, switches it to monitor mode, or removes its
+// trial or its rule `shells: Deny`.
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
@@ -196,7 +197,8 @@ export async function planClusterEasing(
 /**
  * Returns the steps that switch a cluster policy to monitor mode and wait for the nodes, before it is deleted. After
  * the deletion, no status could show that a node still denies. The deletion goes ahead even if a node does not confirm,
- * or if the user may not update the policy.
+ * or if the user may not update the policy. There are no steps if the policy has no status, or sets protect mode
+ * nowhere in its spec.
  */
 function stopDenials(target: ObjectHandle, { spec, status }: KubeObject): readonly PlanStep[] {
   const { mode, exceptions } = unchecked<ClusterWorkloadPolicy['spec']>(spec);

@@ -75,8 +75,9 @@ export function readMonitorRequest(options: CommandOptions): MonitorRequest | un
 }
 
 /**
- * Computes the times and the reason of a temporary monitor mode. Extending one keeps its reason, unless a new reason is
- * given. Throws a UsageError if there is no reason at all.
+ * Computes the times and the reason of a temporary monitor mode. An extension keeps the present reason, unless a new
+ * reason is given. Throws a UsageError if there is no reason at all. For `--for 0`, the result is empty, and no reason
+ * is needed.
  */
 function toOpening(
   { time, reason }: MonitorRequest,
@@ -92,7 +93,8 @@ function toOpening(
 
 /**
  * Returns a plan to add a temporary exception for monitor mode to each policy that denies, replacing any earlier one.
- * If the user may not change one of the policies, the others are still switched, and the command fails at the end.
+ * With `--for 0`, the plan removes those exceptions instead. If the user may not change one of the policies, the others
+ * are still changed, and the command fails at the end.
  * @param scope the arguments of `unprotect` that select the workloads or namespaces, for use in a printed command
  */
 export function planTemporaryMonitor(
@@ -245,8 +247,9 @@ class PolicyOpening {
   }
 
   /**
-   * Returns a step that copies the new temporary exception from the cluster policy into its copy in the namespace. The
-   * controller would do the same, but this way the nodes get the exception even while the controller is down.
+   * Returns a step that copies the cluster policy's temporary exceptions into its copy in the namespace. The controller
+   * would do the same, but this way the nodes get the change even while the controller is down. Returns undefined if
+   * the policy is not the copy of a cluster policy.
    */
   planCopy(): Write | undefined {
     if (this.#source === this.#own) return undefined;

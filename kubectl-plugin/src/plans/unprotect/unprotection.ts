@@ -1,4 +1,5 @@
-// The plans of `unprotect namespace`, and the notes about the policies that still deny after any `unprotect`.
+// Builds the plans of `unprotect namespace`. Also builds the notes about policies that still deny afterwards, which
+// `unprotect` prints for workloads and for the cluster too.
 import { isImplicit, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findOldest } from '@runtime-enforcer/api/policy/binding';
 import { allRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
@@ -51,9 +52,10 @@ const BINDINGS = {
 type ImplicitBinding = keyof typeof BINDINGS;
 
 /**
- * Returns a plan after which the namespaces' own policies no longer apply to pods without a policy label. Copies of a
- * cluster policy are left alone.
- * @param binding the field of `spec.binding` to remove from those policies: `namespaceDefault` or `allPods`
+ * Returns a plan to remove a field of `spec.binding` from the namespaces' own policies, so that the field no longer
+ * applies them to pods. A policy with one of the plugin's names (see `BINDINGS`) is then deleted, unless it has another
+ * binding or pods name it in their label. Copies of a cluster policy are left alone.
+ * @param binding the field to remove: `namespaceDefault` or `allPods`
  */
 export async function planNamespaceRelease(
   connection: Connection,

@@ -41,8 +41,9 @@ import { type MonitorRequest, planTemporaryMonitor } from './temporary-monitor.t
 
 /**
  * Returns a plan to start, extend or end the temporary monitor mode of a workload in one policy. The workload's other
- * policies stay as they are. The plan suggests recording arguments, but does not turn that on.
- * @throws PluginError if the policy does not apply in the namespace, or is a trial
+ * policies stay as they are. For a cluster policy, the plan suggests recording arguments, but does not turn that on.
+ * @throws PluginError if the policy is a trial, or does not apply in the namespace. In the second case, a temporary
+ *   monitor mode that a cluster policy still stores can be ended anyway.
  */
 export async function planWorkloadMonitor(
   connection: Connection,
@@ -109,7 +110,8 @@ async function planClosingWithoutCopy(
 
 /**
  * Returns the notes to print when a workload is switched to monitor mode in the policy `opened`. One note says if the
- * workload has no pod, because its name may be mistyped. The others name each further policy that still denies.
+ * workload has no pod, because its name may be mistyped. The others name each further policy that is in protect mode
+ * for the workload, if that policy applies to all pods or the workload's pods name it in their label.
  */
 async function describeReach(
   { client, namespace }: Connection,

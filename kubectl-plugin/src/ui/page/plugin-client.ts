@@ -139,8 +139,9 @@ const REVIEWED_FIELDS = ['kind', 'namespace', 'name', 'workload', 'workloads', '
 const permissions = new Map<string, Promise<Permission>>();
 
 /**
- * Returns a sentence that names the permission which the user lacks for an action, or undefined if none is missing. If
- * the check itself fails, also returns undefined, and the action's preview will reveal a missing permission.
+ * Returns a sentence that names the permission which the user lacks for an action, or undefined if none is missing.
+ * Also returns undefined until the plugin's first answer arrives, and if the check itself fails. The action's preview
+ * then reveals a missing permission.
  */
 export function useDenial(action: Action): string | undefined {
   const [permission, setPermission] = useState<Permission>({});

@@ -52,7 +52,8 @@ export interface ClusterSnapshot {
 
 /**
  * Caches the objects of the namespace `scope`, or of all namespaces if `scope` is undefined. When an object changes,
- * the derived data, such as workload states, is computed again only for that object's namespace.
+ * the derived data, such as workload states, is computed again for that object's namespace. It is computed again for
+ * all namespaces when the state of the agents or the controller changes, and after `MODEL_LIFETIME_MS`.
  */
 export class ClusterCache {
   readonly #watches: ReturnType<typeof createWatches>;

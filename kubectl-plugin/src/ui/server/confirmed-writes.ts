@@ -41,7 +41,9 @@ export type ActionPhase =
 
 /**
  * Wraps the API client for one action. During a preview, it turns each write into a dry run. When the action is
- * applied, it refuses each write that the preview did not show. After the signal aborts, it refuses every request.
+ * applied, it refuses each write that the preview did not show. The exceptions concern an object for which the user has
+ * confirmed a write: that object may also be deleted, or get new `managedFields`. After the signal aborts, the client
+ * refuses every request.
  */
 export class WriteGuard {
   /** The guarded client, through which the action must send all its requests. */
@@ -81,9 +83,9 @@ export class WriteGuard {
     if (this.#signal.aborted)
       throw new PluginError('the action was stopped on request', 'take the same action again to continue');
     if (method === 'GET') return await this.#read(request);
-    // `unprotect` first updates a policy and then deletes it. The preview cannot include the deletion, because the
-    // deletion succeeds only after the update is stored. So accept the deletion if the user has confirmed the update of
-    // the same object.
+    // `unprotect namespace` first updates a policy and then deletes it. The plan marks the deletion as `isDependent`,
+    // so a dry run skips it, and the preview has no digest for it. So accept the deletion if the user has confirmed a
+    // write to the same object.
     if (method === 'DELETE' && this.#confirmedPaths.has(path)) return await this.#inner.request(request);
     if (this.#isHandover(request))
       return this.#phase.kind === 'preview' ? request.body : await this.#inner.request(request);

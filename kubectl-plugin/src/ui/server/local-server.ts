@@ -116,8 +116,9 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
 }
 
 /**
- * Escapes invisible and right-to-left characters in every string of a JSON response, because a tenant could use them to
- * disguise a name. Valid policy paths and object names contain no such characters, so they stay unchanged.
+ * Escapes control characters and invisible characters, such as the right-to-left override, in every string of a JSON
+ * response. A tenant could use such characters to disguise a name. Valid policy paths and object names contain none of
+ * them, so those stay unchanged.
  */
 function toPrintable(_key: string, value: unknown): unknown {
   return typeof value === 'string' ? escapeUnprintable(value) : value;

@@ -42,7 +42,10 @@ export interface NodeRow {
 export interface ShownWorkload extends ListedWorkload {
   /** The name of the cluster policy that applies to the workload's namespace, if there is one. */
   readonly managedBy: string | undefined;
-  /** The temporary monitor modes that cover the workload now, whether set for the workload or for its namespace. */
+  /**
+   * The temporary monitor modes that cover the workload now, whether set for the workload or for its namespace. The
+   * list is empty if they have no effect, because another policy still protects every container of the workload.
+   */
   readonly openings: readonly TemporaryMonitor[];
 }
 

@@ -185,8 +185,9 @@ function roleOf(policy: WorkloadPolicy): PolicyRow['role'] {
 }
 
 /**
- * A cluster policy (`source`) with its copies in the namespaces (`managed`) and their combined summary (`row`). If the
- * user may not read cluster policies, `source` is undefined and the summary comes from the copies alone.
+ * A cluster policy (`source`) with its enforced copies in the namespaces (`managed`) and their combined summary
+ * (`row`). If the user may not read the cluster policy, or it cannot be parsed, `source` is undefined and the summary
+ * comes from the copies alone.
  */
 export interface FoldedPolicy {
   readonly row: PolicyRow;
@@ -256,7 +257,7 @@ export function toClusterPolicyView(
     policy: row,
     warnings,
     lastChange: source && lastChangeOf(source.metadata),
-    /** The rules of the cluster policy, or undefined if the user may not read cluster policies. */
+    /** The rules of the cluster policy, or undefined if the user may not read that policy or it cannot be parsed. */
     rules: source && toRulesView(OTHER_CONTAINERS, withExecutables(undefined, source.spec.executables)),
     trial: source?.spec.trial && toTrialView(row.name, source.spec.trial.executables, models, route),
     exceptions: listClusterExceptions(folded, models, scope),
@@ -298,7 +299,8 @@ function toTrialView(name: string, added: Settings, models: readonly NamespaceMo
 export type ExceptionRow = ReturnType<typeof toExceptionRow>;
 
 /**
- * Returns the exceptions of a cluster policy, in the order in which they are written.
+ * Returns the exceptions of a cluster policy: first those in its spec, then the temporary ones, and then those of its
+ * trial. The list is empty if the cluster policy cannot be read.
  * @param only if not empty, leaves out the exceptions that name another namespace
  */
 export function listClusterExceptions(

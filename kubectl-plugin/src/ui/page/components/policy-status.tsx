@@ -120,7 +120,7 @@ export function ModeSwitch({ namespace, name, mode: current, managedBy }: Policy
 
 /**
  * Renders the card of a policy that applies to a namespace's pods although their label does not name it. The card of a
- * cluster policy has no buttons, because a cluster policy is changed only in its own view.
+ * cluster policy has no buttons. The switch for its mode, which affects all its namespaces, is in its own view.
  */
 export function CommonPolicy(policy: PolicyRow) {
   const { namespace, name, role } = policy;

@@ -53,7 +53,10 @@ export function StateBar({ counts }: { counts: StateCounts }) {
   );
 }
 
-/** Renders a tile with the number of workloads for each state. A click on a tile filters the table by that state. */
+/**
+ * Renders a tile with the number of workloads for each state. A click on a tile filters the table by that state. A rare
+ * state, such as "exempt", has a tile only while a workload is in that state or the table is filtered by it.
+ */
 export function StateTiles({ counts }: { counts: StateCounts }) {
   const { state: chosen } = currentRoute();
   const shown = STATES.filter((state) => !LOOKS[state].isRare || counts[state] > 0 || chosen === state);

@@ -17,12 +17,14 @@ import { clusterNowMs } from '../../../base/cluster-clock.ts';
 
 /**
  * The most exceptions that are shown above the table of workloads. A longer list would push the workloads off the
- * screen, so it is shown below them. Gradual protection adds an exception for each workload that is not ready.
+ * screen, so it is shown below them. Long lists come from `protect --ready-after`, which adds an exception for each
+ * workload that is not ready for protect mode.
  */
 const MAX_LEADING_EXCEPTIONS = 5;
 const MINUTE_MS = 60_000;
 /**
- * The possible lengths of the timeline's axis. The axis is labelled at each quarter, so each quarter is a round time.
+ * The possible lengths of the timeline's axis, up to one day. A longer axis is a multiple of four days. The axis is
+ * labelled at each quarter, so each quarter is a round time.
  */
 const SPANS_MS = [4, 20, 60, 4 * 60, 12 * 60, 24 * 60].map((minutes) => minutes * MINUTE_MS);
 const FOUR_DAYS_MS = 4 * 24 * 60 * MINUTE_MS;
