@@ -1,4 +1,4 @@
-// Computes the data for each view of the browser page. All decisions are made here, and the page only displays them.
+// Computes the data that each view of the browser page displays.
 import { countKeys } from '@runtime-enforcer/api/base/counts';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';

@@ -34,7 +34,10 @@ import { adviseNow, rulesFor } from '../../views/advice/violation-remedies.ts';
 import { explainCommand } from '../../views/advice/violation-list-steps.ts';
 import { findBlockedWorkload } from '@runtime-enforcer/api/advice/unprepared-release';
 
-/** The violations of one executable in all pods of a workload. */
+/**
+ * The violations of one kind of exec in all pods of a workload. One executable can have several groups, for example one
+ * for each container and caller.
+ */
 export type ViolationGroup = ReturnType<typeof toGroup>;
 type Row = ReturnType<typeof distinctViolations>[number];
 
@@ -158,7 +161,7 @@ function toGroup(
     /** For a violation by a shell, explains why its command matches nothing in `allowedShellCommands`. */
     shellMismatch: open.map(({ policy, record }) => findShellMismatch(policy, record)).find(Boolean),
     allow: { kind: 'allow', namespace, container, executable, policies: allowing } satisfies Action,
-    /** One sentence for each policy that says which containers are affected if the user clicks Allow. */
+    /** For each policy that still forbids the exec, a sentence on which containers the Allow button affects. */
     reach: open.map(describeReach),
     /** The reason why the Allow button is disabled, or undefined if the page can allow the exec. */
     notAllowable:

@@ -63,7 +63,8 @@ export function adviseOnAttack(
 
 /**
  * Returns the commands that copy a suspicious file out of a pod, or says why that is not possible. A debug container
- * reads the file through `/proc/1/root`, so no program has to start in the attacked container.
+ * reads the file through `/proc/1/root`, so no program has to start in the attacked container. The result is empty if
+ * the pod is unknown or has finished.
  */
 function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationRecord, pod?: Pod): Paragraph[] {
   const { podName, containerName, executablePath } = record;

@@ -1,5 +1,5 @@
-// Builds the warning that lists the recorded shell commands which a change will begin to deny. All commands that start
-// denying print this warning.
+// Builds the warning that lists the recorded shell commands which a change will begin to deny. Commands such as
+// `protect` and `bind` print this warning.
 import { findNewlyDeniedCommands } from '@runtime-enforcer/api/policy/changes/denied-commands';
 import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
@@ -19,7 +19,7 @@ export type PolicyChange = readonly [policy: WorkloadPolicy, next: WorkloadPolic
 
 /**
  * Pairs each copy of a cluster policy with the spec that it will have once the cluster policy is `next`. The copies for
- * a trial are left out, because a trial denies nothing.
+ * a trial are left out, because a trial denies nothing. Copies without a status are left out too.
  */
 export function listCopyChanges(
   copies: readonly WorkloadPolicy[],

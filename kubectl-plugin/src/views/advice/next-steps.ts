@@ -142,8 +142,8 @@ export function adviseOnRecording(steps: readonly Advice[], place: Outlet): Para
  * Returns the text below a list of violations: their known causes, and commands that allow the unsuspicious programs.
  * shell-suggestions.ts handles the shells that an application started.
  * @param steps the analysis of each listed violation
- * @param offered the part of `steps` for which commands are suggested. It omits the execs that another rule would still
- *   deny.
+ * @param offered the part of `steps` for which commands are suggested. `violations` omits the programs that another
+ *   policy has denied, and those whose denial is probably wanted.
  */
 export function adviseOnViolations(
   steps: readonly StoredAdvice[],

@@ -85,7 +85,7 @@ export async function adviseOnReleases(
 /**
  * Removes the suggestion to record arguments from the suggestions for a violation. The caller uses this if the user
  * should switch to monitor mode before recording. A shell command that is recorded in protect mode is stored as denied,
- * and `policy allow --from-violations` would not allow it.
+ * and `policy allow --from-violations` would not allow it when it acts on a whole namespace or cluster.
  */
 export function withoutRecording<Step extends Advice>(step: Step): Step {
   return { ...step, options: step.options.filter(({ kind }) => kind !== 'record') };
@@ -141,8 +141,8 @@ function createdMsOf({ metadata }: KubeObject): number {
 
 /**
  * Returns instructions in four steps for a workload whose new version has its shell commands denied. They switch to
- * monitor mode before they start recording, because `policy allow --from-violations` does not allow a shell command
- * that was recorded while it was denied.
+ * monitor mode before they start recording, because the command of step 3 does not allow a shell command that was
+ * recorded while it was denied.
  */
 function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Paragraph[] {
   const { namespace } = policy.metadata;

@@ -1,5 +1,5 @@
 // Formats the shell commands that the plugin suggests allowing for a container, with when each was seen and the plugin
-// commands that allow them. Those commands spell out what they allow, so they never allow anything recorded later.
+// commands that allow them. Those commands spell out their rules, so later violations do not change what they add.
 import { type Advice, LAST_RESORT_PAGE } from '@runtime-enforcer/api/advice/adviser';
 import { listPrinted, type OptionKind, type Outlet } from '@runtime-enforcer/api/advice/outlets';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -26,8 +26,9 @@ type SuggestedEntry = NonNullable<Advice['entry']>;
 const STATUS_IS_FULL =
   'The status of the policy has no room for further violations, so some shell commands may be missing here. Allow the expected shell commands to make room, and then let the workload run each of its tasks again.';
 /**
- * The kinds of suggested rule that allow a single shell command. Each is paired with the sentence that is printed above
- * the command that adds the rule. The word `COST` in that sentence is replaced by the risks of the rule.
+ * The kinds of suggested rule that get a separate command, printed directly below the shell command that they allow.
+ * Each is paired with the sentence that is printed above the command that adds the rule. The word `COST` in that
+ * sentence is replaced by the risks of the rule.
  */
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['injection', 'If you know that the application itself needs this shell command, allow it:'],
@@ -45,10 +46,16 @@ const ALL_THE_SAME = 'To allow the shell command anyway, run the following comma
 export interface ShellSuggestion {
   readonly policy: WorkloadPolicy;
   readonly container: string;
-  /** The workload or image that the exception names. Undefined if the change goes into the policy's own rules. */
+  /**
+   * The workload or image that the exception names. If it is undefined, the change goes into the policy's own rules or,
+   * for a cluster policy, into an exception for the namespace.
+   */
   readonly scope: NarrowScope | undefined;
   readonly steps: readonly Advice[];
-  /** One item for each shell command that the containers ran. Shells whose command was not recorded come last. */
+  /**
+   * The shell commands that the containers ran. Commands that differ only in values can share one item. Shells whose
+   * command was not recorded come last.
+   */
   readonly entries: readonly SuggestedEntry[];
   /** The value of `--reason` in the printed commands. */
   readonly reason?: string;

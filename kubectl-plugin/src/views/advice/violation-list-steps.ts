@@ -57,7 +57,7 @@ export interface Listing {
   readonly policies: readonly WorkloadPolicy[];
   /** The listed violations, newest first. */
   readonly rows: readonly ViolationRow[];
-  /** The further violations of these policies, which the table does not show. */
+  /** If the user named a policy, the violations of the other policies, which the table does not show. */
   readonly others: readonly ViolationRow[];
   readonly isOfWorkload: boolean;
 }
@@ -138,8 +138,8 @@ function listExplainCommands(gravest: Finding | undefined, rows: readonly Violat
 }
 
 /**
- * Returns the unshortened text below the table of `violations`. If any violation looks like an attack, the text begins
- * with how to respond to the most suspicious violation.
+ * Returns the unshortened text below the table of `violations`. If any violation is suspicious, the text says how to
+ * respond to the most suspicious one before it says how to allow the programs.
  */
 async function describeInFull(
   client: ApiClient,
@@ -319,8 +319,9 @@ function adviseOnAllWorkloads(offers: readonly ShellSuggestion[]): Paragraph[] {
 }
 
 /**
- * Returns the suggestions for allowing the listed violations of one policy. They cover the execs that monitor mode has
- * reported, and also the denied shells whose command was recorded.
+ * Returns the suggestions for allowing the listed violations of one policy. No rule is suggested for a program that
+ * another policy has denied. Nor is one suggested if the denial is probably wanted (see {@link isIntendedDenial}),
+ * unless the program is a shell whose command was recorded.
  */
 async function findNeeds(client: ApiClient, group: Group, listing: Listing): Promise<Needs> {
   const { policy, policies } = group;

@@ -39,7 +39,10 @@ import type { RuleChange } from '../../rules/rule-edits.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 const NEEDED = 'needed by the workload';
-/** If at least this many containers need the same path or pattern, it is added to `defaultRules` instead of to each. */
+/**
+ * If at least this many containers that use `defaultRules` need the same path or pattern, it is added to `defaultRules`
+ * instead of to each container.
+ */
 const SHARED_BY = 3;
 /**
  * The fields under `executables` that the plugin never adds to `defaultRules`, even if many containers need the same
@@ -155,7 +158,8 @@ export function followsDefault(policy: WorkloadPolicy, container: string): boole
 
 /**
  * Returns the name by which a printed command refers to a policy. For the copy of a cluster policy that is `cwp/NAME`:
- * users know the cluster policy's name, and the prefix distinguishes it from a namespace's policy of the same name.
+ * users know the cluster policy's name, and the prefix distinguishes it from a namespace's policy of the same name. The
+ * copy for a trial is called by its own name.
  */
 export function policyOperand(policy: WorkloadPolicy): string {
   const manager = managerOf(policy);
@@ -262,7 +266,7 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
 /**
  * Returns the start of a suggested pattern, up to its last directory with a wildcard. For `/opt/sdk-*-linux/bin/run`,
  * that is `/opt/sdk-*-linux/`. The caller allows all patterns with the same start in one command. Returns undefined if
- * the program is not on a volume, or if `settings` has anything besides patterns.
+ * the program is not on a volume, if `settings` has anything besides patterns, or if the file name has a wildcard.
  */
 function varyingDirectoryOf(exec: RecordedExec, settings: Settings): string | undefined {
   if (exec.fileState !== 'Volume' || Object.keys(settings).join() !== 'allowedPatterns') return undefined;
@@ -279,7 +283,8 @@ function withRealPath(settings: Settings, path: string, twin: ExecutablePath | u
 /**
  * Returns `record` and the violations that should be allowed together with it. Those concern changed files in the same
  * directory tree that have the same caller, such as the scripts that a supervisor has copied into one directory. For a
- * file in a directory such as /tmp, only `record` is returned, because anybody can add a file there.
+ * file in a directory such as /tmp, only `record` is returned, because anybody can add a file there. The same holds if
+ * the application's shell started one of the files.
  */
 function findSiblings({ policy, policies }: Advice, record: ViolationRecord): readonly ViolationRecord[] {
   const keyOf = ({ podName, containerName, executablePath, caller, fileState, loadedAs }: ViolationRecord) =>

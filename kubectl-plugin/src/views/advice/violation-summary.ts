@@ -1,5 +1,5 @@
-// The short advice that `violations` prints below its table on a terminal. It counts the workloads instead of advising
-// on each violation, but it names every workload in which something may be an attack.
+// The short advice that `violations` prints below its table if the full advice is too long for a terminal. It counts
+// the workloads instead of advising on each violation, but it names every workload in which something may be an attack.
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -63,7 +63,7 @@ export function describeOtherWorkloads(findings: readonly Finding[]): Paragraph[
 
 /**
  * Suggests `policy allow --from-violations` for the shell commands recorded under a cluster policy. Other policies get
- * no such advice, because for them the same option would allow the whole shell.
+ * no such advice, because for them the same option may allow the whole shell.
  */
 export function adviseOnRecordedShells(findings: readonly Finding[]): Paragraph[] {
   const recorded = withoutWorkloadsOf(findings, findings.filter(mayBeAttack)).filter(

@@ -14,7 +14,7 @@ import { isAppliedField } from '../../cluster/applied-fields.ts';
 
 /**
  * Returns one line for each temporary exception that would change if a file were applied to the `stored` policy. `+`
- * marks an exception that is added or extended, and `-` one that ends earlier. The lines can contain control
+ * marks an exception that is added or extended, and `-` one that is removed or shortened. The lines can contain control
  * characters, so the caller must escape those before printing.
  * @param written the temporary exceptions in the file, or undefined if the file has no label or annotation for them
  */

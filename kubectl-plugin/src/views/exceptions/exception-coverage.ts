@@ -19,7 +19,8 @@ import { findWorkloadOf, type PodOwners, readPodOwners } from '../../cluster/pod
 import { findAgents, listPolicies } from '../pods/protection-facts.ts';
 
 /**
- * A container of an unfinished pod, paired with one policy that applies to it. Each further policy has its own pair.
+ * A container of an unfinished pod, paired with one policy that applies to it. Each further policy has its own pair,
+ * except a trial.
  */
 export interface CheckedContainer extends ExceptionSubject {
   readonly pod: Pod;
@@ -88,8 +89,8 @@ export async function fetchCheckedContainers(
 }
 
 /**
- * Returns the existing containers that match an exception's namespace, workload, image and container name. The
- * exception's end time is ignored.
+ * Of the containers to which an exception's policy applies, returns those that match the exception's namespace,
+ * workload, image and container name. The exception's end time is ignored.
  */
 export function findCovered(
   containers: CheckedContainers,

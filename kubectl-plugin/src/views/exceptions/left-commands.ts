@@ -1,5 +1,5 @@
-// Lists the shell commands that `policy allow --from-violations -A` has left out, each with its reason and with the
-// command that allows it.
+// Lists the shell commands that `policy allow --from-violations -A` has left out, each with its reason. If a narrow
+// rule can allow a shell command, the list also has the command that adds the rule.
 import type { AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
 import type { BulkException, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-exceptions';
 import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';

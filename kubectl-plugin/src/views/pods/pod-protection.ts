@@ -42,7 +42,10 @@ export interface PodAndState extends StateOfPod {
   readonly policyName: string;
   readonly policy: WorkloadPolicy | undefined;
   readonly enforcement: Enforcement;
-  /** Whether the pod names a policy in its label, or a policy applies to the pod without that. */
+  /**
+   * Whether the pod names a policy in its label, or a policy applies to the pod without that. It is also true if the
+   * pod's node may still enforce a policy that no longer applies, and false for an exempt pod.
+   */
   readonly isBound: boolean;
   /** The time at which the pod's temporary monitor mode ends, if it has one (RFC 3339). */
   readonly openUntil?: string | undefined;
@@ -50,7 +53,7 @@ export interface PodAndState extends StateOfPod {
 
 /**
  * Says whether a pod's node enforces its policies.
- * - `enforced`: the node has a ready agent and reports no error for the policy.
+ * - `enforced`: the pod is scheduled, and no problem is known. A pod without a policy gets this value too.
  * - `notEnforced`: a known cause prevents it, or the node has not confirmed the policy.
  * - `finished`: the pod has terminated.
  * - `pending`: the pod is not scheduled yet.
@@ -77,7 +80,10 @@ export interface ProtectionFacts extends AgentFacts {
   readonly owners?: PodOwners | undefined;
   /** The policies, keyed by `namespace/name`. */
   readonly policies: ReadonlyMap<string, WorkloadPolicy>;
-  /** The latest Event that an agent wrote for each container, or undefined if Events could not be listed. */
+  /**
+   * The latest Event that an agent wrote for each container, and the earlier Events about containers that started
+   * unchecked. It is undefined if Events could not be listed.
+   */
   readonly containerEvents?: readonly ContainerEvent[] | undefined;
 }
 

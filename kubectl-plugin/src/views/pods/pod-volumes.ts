@@ -122,7 +122,8 @@ export function isWithin(path: string, directory: string): boolean {
  * Says whether `initFiles: Allow` allows the files that an init container writes to a volume, judging by the pod spec.
  * - `left`: The files are allowed.
  * - `inMemory`: They are not allowed, because the emptyDir is not on disk.
- * - `tooMany`: They may not be allowed, because the container has more such mounts than the kernel can track.
+ * - `tooMany`: They may not be allowed, because the container has more such mounts than the kernel can track, or the
+ *   pod has too many init containers or volumes.
  * - `afterSidecar`: They are not allowed, because a sidecar can write the volume before the init containers finish.
  */
 export type InitFilling =

@@ -124,7 +124,8 @@ export function errorsOf(results: readonly (object | Error)[]): readonly Error[]
 }
 
 /**
- * Reads the latest Event that an agent wrote for each container, oldest first. Undefined if Events cannot be listed.
+ * Reads the latest Event that an agent wrote for each container, and the earlier Events about containers that started
+ * unchecked. Returns undefined if Events cannot be listed.
  */
 export async function findContainerEvents(
   client: Connection['client'],
@@ -138,7 +139,8 @@ export async function findContainerEvents(
 }
 
 /**
- * Finds out where agents run, and whether policy statuses are current. All fields are unset if pods may not be listed.
+ * Finds out where agents run, and whether policy statuses are current. All fields are unset if the user may not list
+ * the pods of all namespaces.
  */
 export async function findAgents(client: Connection['client']): Promise<AgentFacts> {
   return toAgentFacts(await findComponents(client).catch(ignoreForbidden));

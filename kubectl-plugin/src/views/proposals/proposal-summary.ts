@@ -26,7 +26,8 @@ export function summarizeProposal(proposal: WorkloadPolicyProposal, podSpec: unk
     proposeConditions(proposal, podSpec).map(({ containerName, tree }) => [containerName, tree]),
   );
   // Nearly every container starts through a shell or runs an interpreter. So such a program is a concern only if the
-  // application started it, or a person did through `kubectl exec`.
+  // application started it, or a person did through `kubectl exec`. If learning has not shown which program is the
+  // application, only shells and wrappers count as usual.
   const isUsual = ({ containerName, executablePath, concerns }: ReviewedPath): boolean => {
     const application = trees.get(containerName)?.application ?? [];
     if (concerns.includes('interactive')) return false;

@@ -63,8 +63,8 @@ export function readRecording(
         image: textOf(entry.image),
       }),
     };
-    // The agent logs a violation again when its count grows, so a later line must replace the earlier one. Only the
-    // agent's lines have a container ID; every other entry is kept separately.
+    // The agent logs a violation again when its count grows, so a later line must replace the earlier one. An entry
+    // without a container ID cannot be matched with an earlier one, and is kept separately.
     const key = entry.containerId
       ? JSON.stringify([fileKey, policyName, entry.action, ...violationVariant(known)])
       : place;

@@ -56,7 +56,8 @@ export function toExportCommand(
 
 /**
  * Returns the kubectl command that replaces a workload's pods, for example so that `autoBind` labels the new ones.
- * Returns undefined for a Job or a CronJob, because the command would interrupt a running Job.
+ * If no rollout would replace them, the command deletes only the first pod in `missed`, and the result is undefined if
+ * that list is empty. It is also undefined for a Job or a CronJob, because the command would interrupt a running Job.
  */
 export function findReplacement(
   { kind, name, namespace }: Readonly<Record<'kind' | 'name' | 'namespace', string>>,

@@ -48,9 +48,10 @@ export function hasUntilReady({ spec }: WorkloadPolicy): boolean {
 
 /**
  * Checks whether workloads are ready for protect mode. It covers each workload that is in monitor mode under the
- * cluster policy, or under the namespace's policy with `allPods`. If both policies monitor a workload, the result for
- * the cluster policy is returned. The exception is a workload that `--ready-after` keeps in monitor mode only in the
- * namespace's policy.
+ * cluster policy, or under the namespace's policy with `allPods`, because of that policy's mode or because of
+ * `--ready-after`. A workload that another permanent exception keeps in monitor mode is left out. If both policies
+ * monitor a workload, the result for the cluster policy is returned. The exception is a workload that `--ready-after`
+ * keeps in monitor mode only in the namespace's policy.
  */
 export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): NamedReadiness[] {
   const { clusterWide, namespaceWide } = summarizePolicies(facts.policies);

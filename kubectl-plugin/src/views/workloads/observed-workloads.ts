@@ -49,6 +49,7 @@ interface Sources extends NamespaceWorkloads {
 
 /**
  * Lists the workloads that have an object or a pod, or that one of the violations names, with what is known of each.
+ * Runtime Enforcer's own workloads are left out.
  */
 export function listTraces(sources: Sources, allRecords: readonly ViolationRecord[]): WorkloadTraces[] {
   const owners = ownersIn(sources);

@@ -57,7 +57,7 @@ function podCountsOf({ spec, status }: Workload, kind: string): PodCounts {
   };
 }
 
-/** Returns how far the rollout of a workload has come, by the same rules as `kubectl rollout status`. */
+/** Returns how far the rollout of a workload has come, according to the counts of pods in its status. */
 export function progressOf(object: Workload, { kind }: WorkloadResource): RolloutProgress {
   const { wanted: total, current, old, available } = podCountsOf(object, kind);
   const observedGeneration = countOf(object.status?.observedGeneration);

@@ -29,7 +29,7 @@ import { workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
 
 type PlacedExec = RecordedExec & WorkloadContainer & { readonly podName: string };
 
-/** An exec that violates the policy, together with the source from which it is known. */
+/** An exec that violates the policy or may violate it, together with the source from which it is known. */
 export type Finding = { readonly exec: PlacedExec } & (
   | {
       readonly source: 'spec';
@@ -68,8 +68,8 @@ const ENDED: WorkloadPods = { pods: [], template: undefined, object: undefined }
  * ignored.
  *
  * Each file of a container is reported once. The preferred source is the pod spec, then a violation, then learning. A
- * file is skipped if its violation was acknowledged, or if it is denied on purpose. But a file that the pod spec starts
- * is always reported.
+ * file is skipped if its violation was acknowledged, or if it is denied on purpose. But such a file is still reported
+ * if the pod spec starts it from a volume.
  */
 export function findFindings(
   sources: FindingSources,
@@ -106,8 +106,8 @@ export function findFindings(
 
 /**
  * Returns execs of a workload that are known from its pod spec and its proposal, rather than from violations. These are
- * the files that the policy does not allow, and all shells that learning saw. The code that calls this function must
- * still check whether the policy allows those shells.
+ * the files that the policy does not allow, and the shells and wrappers that learning saw the container's programs
+ * start. The code that calls this function must still check whether the policy allows those shells.
  */
 export function findUnreported(
   sources: Pick<FindingSources, 'policy' | 'policies'>,

@@ -132,7 +132,7 @@ export function findKeeper(object: Stored): string | undefined {
 
 /**
  * Returns the label selector for listing a kind of workload. It leaves out the ReplicaSets of Deployments, because each
- * Deployment keeps up to ten old ones.
+ * Deployment keeps up to ten old ones by default.
  */
 export function workloadSelector({ kind }: WorkloadResource): string | undefined {
   return kind === 'ReplicaSet' ? `!${TEMPLATE_HASH_LABEL}` : undefined;

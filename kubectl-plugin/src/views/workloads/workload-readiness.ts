@@ -108,7 +108,8 @@ export function withoutUntilReady(policy: WorkloadPolicy): WorkloadPolicy {
 
 /**
  * Checks whether workloads are ready for protect mode, and returns the results sorted by `title`. A workload is checked
- * only if `question.policy` would begin to deny execs in it.
+ * only if `question.policy` would switch one of its containers to protect mode. With `question.changesRules`, a
+ * container that stays in protect mode counts too.
  */
 export function checkWorkloads(facts: WorkloadFacts, question: ReadinessQuestion): WorkloadCheck[] {
   return new NamespaceEvidence(facts, question).judgeAll();
@@ -199,8 +200,8 @@ class NamespaceEvidence {
   }
 
   /**
-   * Checks whether one workload is ready for protect mode. Returns undefined if the planned policy denies nothing new
-   * in that workload.
+   * Checks whether one workload is ready for protect mode. Returns undefined if the planned policy neither switches one
+   * of its containers to protect mode, nor changes the rules (`changesRules`) while a container stays in protect mode.
    */
   #judge(traces: WorkloadTraces): WorkloadCheck | undefined {
     const { key, workload, object, pods, records, containers } = traces;

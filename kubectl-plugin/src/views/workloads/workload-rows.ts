@@ -92,7 +92,7 @@ export interface WorkloadDetails extends Pick<WorkloadPods, 'pods' | 'object'> {
   readonly ownUsers: readonly WorkloadKey[];
   /** The name of a policy that the workload's template or one of its pods names, but that does not exist. */
   readonly missingPolicy: string | undefined;
-  /** The policies with `binding.namespaceDefault` or `binding.allPods`. They apply to pods that name no policy. */
+  /** The policies with `binding.namespaceDefault` or `binding.allPods`. They apply without a policy label. */
   readonly implicit: readonly WorkloadPolicy[];
 }
 

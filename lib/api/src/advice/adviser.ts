@@ -36,24 +36,25 @@ export type { AdvisedExec };
 export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question {
   readonly exec: Exec;
   /**
-   * The workload or image for which an exception should be written to allow the exec. If this is undefined, no
-   * exception is written, and the policy's own rules are changed instead.
+   * The workload or image for which an exception should be written to allow the exec. If this is undefined, the
+   * policy's own rules are changed instead. A cluster policy then gets an exception for the namespace.
    */
   readonly scope: NarrowScope | undefined;
   readonly isAllowed: boolean;
   /**
-   * The reason why the exec may be an attack. If it is set, the plugin explains how to respond to an attack before it
-   * suggests any change of the policy.
+   * The reason why the exec may be an attack. If it is set, `violations`, `explain` and the browser page say how to
+   * respond to an attack before they suggest a change of the policy.
    */
   readonly suspicion: Suspicion | undefined;
   /**
    * Whether the application started a shell in violation of the policy, and that shell then started this program,
-   * directly or indirectly. The plugin never suggests one command that allows such a program together with others.
+   * directly or indirectly. If so, the plugin does not add similar files to the command that allows this program.
    */
   readonly isFromApplicationShell: boolean;
   /**
    * A message that says why the exec is a violation, how to allow it, and at what risk. It is undefined if the exec is
-   * allowed, or if adding its path to the allow-list is all that is needed.
+   * allowed, if the violation is only a count without a path, or if adding the path to the allow-list is all that is
+   * needed.
    */
   readonly cause: string | undefined;
   /**
@@ -119,8 +120,9 @@ export function findSuspicions<Exec extends AdvisedExec>(
 }
 
 /**
- * Returns the suggested rule for each exec that started a shell. The rule is derived from all shell violations of the
- * same container and workload (or image), so the suggestion does not depend on which violation the user asks about.
+ * Returns the suggested rule for each exec that started a shell. The rule is derived from all unacknowledged shell
+ * violations of the same container and workload (or image), so the suggestion does not depend on which violation the
+ * user asks about.
  */
 function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, SuggestedEntry> {
   const entries = new Map<AdvisedExec, SuggestedEntry>();

@@ -37,7 +37,7 @@ const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion'
  * The reason why a shell command is not allowed automatically. With these causes, a person can review and allow it:
  * - `suspected`: it looks like an injection into another shell command of the same caller.
  * - `intrusion`: the workload shows signs of an attack.
- * - `denied`: protect mode has already denied it.
+ * - `denied`: protect mode has denied it or would deny it now, or its rule would allow another denied command.
  * - `afterLoss`: it has an operator such as `;`, and violations were lost, so an injection cannot be ruled out.
  * - `addition`: it resembles a known command, for example from learning or another caller, with something added.
  * - `droppedCaller`: its caller is a program that was copied into the container, for example with `kubectl exec`.
@@ -105,8 +105,8 @@ export interface BulkException {
  * command of a workload with a suspected attack. If `ping a` was recorded, they skip an injection such as `ping a; id`,
  * even if the policy's status has since lost the record of `ping a`.
  *
- * An attacker's command can still be allowed in two cases: it resembles no other command, or it only adds an option to
- * a command whose record was lost.
+ * An attacker's command can still be allowed, for example if it resembles no other command, if it differs from one only
+ * in a value, or if it only adds an option to a command whose record was lost.
  * @param execs the policy's unacknowledged violations in which a shell was started
  */
 export function findBulkExceptions(question: Question, execs: readonly AdvisedExec[]): BulkException[] {
@@ -132,7 +132,8 @@ export function findBulkExceptions(question: Question, execs: readonly AdvisedEx
 /**
  * An injected sidecar normally gets an exception for its image, which covers every workload with that sidecar. If
  * protect mode has already denied an exec of that sidecar, such an exception would weaken a protected workload. This
- * function marks the execs of those sidecars so that they get an exception for their own workload instead.
+ * function marks the execs of those sidecars so that they get an exception for their own workload instead. A one-off
+ * workload, such as a Job, still gets the exception for the image.
  */
 function besideDeniedSidecars({ policies }: Question, execs: readonly AdvisedExec[]): AdvisedExec[] {
   const denied = policies.flatMap(recordsOf).filter(({ action }) => action === 'protect');

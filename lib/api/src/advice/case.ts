@@ -53,7 +53,7 @@ export interface Question {
   /**
    * Set if the policy is close to its size limit, so that fewer rules are suggested. Normally, a rule with a
    * placeholder for a credential gets extra variants, which match a credential that begins with a sign such as `-`.
-   * With this flag, those variants are left out.
+   * With this flag, those variants are left out, unless a recorded command needs them.
    */
   readonly omitsSignedEntries?: boolean;
   readonly nowMs: number;
@@ -66,8 +66,8 @@ export interface Case<Exec extends AdvisedExec = AdvisedExec> extends Question {
   readonly rules: EffectiveRules;
   /**
    * The change that adds the exec's shell to `allowedInScripts`. It is set if the exec started a shell that the policy
-   * does not list. The list `allowed` is not used, because a shell in that list may run every command. The next field,
-   * `restricted`, holds the container's rules after this change.
+   * does not list, unless the rules have `imageFiles: All`. The list `allowed` is not used, because a shell in that
+   * list may run every command. The next field, `restricted`, holds the container's rules after this change.
    */
   readonly restriction: Settings | undefined;
   readonly restricted: EffectiveRules;

@@ -12,7 +12,8 @@ type CountedViolation = RecordedExec & { readonly occurrences?: number };
 
 /**
  * Returns policy changes that may allow an exec in a container that restricts callers and arguments, for example with
- * `shells: Deny`. The narrowest change comes first. No change lets the application run arbitrary shell commands.
+ * `shells: Deny`. The narrowest change comes first. No change sets `shells: Allow` or adds to `shellCallers`, which
+ * would let the application run arbitrary shell commands.
  * @param listings the changes that put the file on the allow-list
  * @param similar the violations of the same container in the same workload
  */
@@ -86,8 +87,9 @@ function toRestriction(text: string): { allowedInScripts: ListEntry[] }[] {
 }
 
 /**
- * Returns the rule that allows the exact command of an exec. If no rule can list the command, returns a string that
- * tells the user why.
+ * Returns the rule that allows the command of an exec. The rule for a shell command can have placeholders for the
+ * values that vary among the `similar` violations. If no rule can list the command, returns a string that tells the
+ * user why.
  */
 function listCommand(
   exec: RecordedExec,

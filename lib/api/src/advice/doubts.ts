@@ -48,7 +48,10 @@ export function findDoubtsOnFile(each: Case, settings: Settings, suspicion: Susp
   return doubts;
 }
 
-/** Whether protect mode has denied the exec or would deny it now, so that the workload already runs without it. */
+/**
+ * Whether protect mode has denied the exec, or a policy for the whole namespace or cluster would deny it now. The
+ * workload then already runs without the exec.
+ */
 export function isDeniedToday({ exec, policies, all, nowMs }: Case): boolean {
   const denies = ({ spec }: WorkloadPolicy): boolean => {
     const rules = rulesForRecord(spec, exec, nowMs);
@@ -63,8 +66,8 @@ export function isDeniedToday({ exec, policies, all, nowMs }: Case): boolean {
 }
 
 /**
- * Whether a denial is probably wanted: the program is not from the image, is on the denied list, or has the wrong
- * caller.
+ * Whether a denial is probably wanted: the program was created or changed in the container, is on the denied list, or
+ * has the wrong caller.
  */
 export function isIntendedDenial({
   action,

@@ -22,7 +22,7 @@ const DEVELOPER_PAGE = 'docs/guides/for-developers.md';
 /**
  * Returns the cause of a violation as a clause for a Kubernetes Event. The policy's rules are inferred from the
  * violation. The clause quotes no arguments, and suggests no policy change for a file that the container may have
- * written.
+ * written. Returns undefined if the program is only missing from the allow-list.
  */
 export function describeEventCause(exec: RecordedExec): string | undefined {
   if (isConditionReason(exec.reason)) return describeCondition(exec, exec.reason);

@@ -39,7 +39,8 @@ export function hasLostCommands(subject: Subject, covered: readonly AdvisedExec[
 /**
  * Whether a workload was created after violations were lost, so that the loss cannot concern it. Its object, pods,
  * proposals and violations must all be newer than `lostAt`. A Job, or a Deployment that an operator generates for each
- * version, never qualifies, because its predecessor ran the same commands under another name.
+ * version, never qualifies, because its predecessor ran the same commands under another name. Nor does a custom
+ * resource, because its pods may be one-off too.
  */
 function isNewerThan({ policies, workloads, exec, scope }: Subject, { lostAt }: LostEvidence): boolean {
   if (scope?.workload === undefined || exec.imageReason === 'revision') return false;
@@ -71,7 +72,7 @@ function mayConcern(loss: LostEvidence, exec: AdvisedExec, scope: NarrowScope | 
   if (scope?.workload === undefined) {
     // The new exception would name an image, so it would also cover earlier Jobs or versions that had other names.
     // `loss` names a workload, but not that workload's image. To be safe, assume that it had the same image if both
-    // workloads are of the same kind, or if both create one-off pods.
+    // workloads are of the same kind, or if both may create one-off pods, as a Job or a custom resource does.
     const { kind } = fromExceptedWorkload(loss.workload);
     if (kind === workload.kind || (mayBeRun(kind) && mayBeRun(workload.kind))) return true;
   }

@@ -33,9 +33,11 @@ const EXPLAINED = ['record', ...OF_FILES, ...OF_TEXTS, 'unchecked', 'directory']
  * An objection to a policy change that the plugin could suggest for a violation. In {@link OUTLETS}, a command lists
  * under `withholds` the objections that keep it from printing or applying such a change.
  * - `intrusion`: the change allows a shell command in a workload that shows signs of an attack.
- * - `denied`: the change allows a shell command, or a file that the container wrote, that protect mode has denied.
+ * - `denied`: the change allows a shell command, or a file that the container wrote, that protect mode has denied. A
+ *   shell command also counts if protect mode would deny it now.
  * - `intendedDenial`: protect mode denied the program because it was changed, had the wrong caller, or is in `denied`.
- * - `suspectFile`: the file may be part of an attack, and is neither a library nor a plugin that learning saw.
+ * - `suspectFile`: the file may be part of an attack. If the only sign is that the container may have written the file,
+ *   a library does not count, and neither does a plugin that learning saw.
  */
 export type Doubt = 'intrusion' | 'denied' | 'intendedDenial' | 'suspectFile';
 
@@ -84,7 +86,7 @@ const OUTLETS = {
   '--from-violations -A': { prints: ['record'], applies: ['text'], withholds: ['intrusion', 'denied'] },
   /**
    * After `policy allow --from-violations -A`, the plugin lists the shell commands that it did not allow. It prints a
-   * `policy allow` command for each, so that the user can allow it after a review.
+   * `policy allow` command for each one that a narrow rule can allow, so that the user can allow it after a review.
    */
   'left out by -A': { prints: ['text', 'textBesideInjection', 'injection'], applies: [] },
   /**
