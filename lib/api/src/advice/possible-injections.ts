@@ -32,8 +32,8 @@ const OPERATOR_CHARACTER = /[;&|<>`$\n]/;
 const SUBSTITUTION = /\$\(|`/;
 
 /**
- * Whether a shell command contains an operator such as `;`, or a substitution. One inside quotes counts too if a
- * program may run the quoted string as a command, as `su -c` does.
+ * Whether a shell command contains an operator such as `;` or `>`, a comment, or an expansion such as `$(id)`, `$HOME`
+ * or `*`. An operator inside quotes counts too if a program may run the quoted string as a command, as `su -c` does.
  */
 export function hasOperator(exec: RecordedExec): boolean {
   const structure = findStructure(exec);

@@ -44,14 +44,11 @@ const PROGRAM_LISTS = ['allowed', 'allowedPatterns', 'allowedInScripts'] as cons
 
 interface KnownCause {
   readonly matches: (exec: RecordedExec) => boolean;
-  /** Tells the user how to change the application so that the policy can stay as it is. It is part of a sentence. */
+  /** Tells the user how to avoid the violation, usually by changing the application. It is part of a sentence. */
   readonly advice: string;
 }
 
-/**
- * Well-known causes of violations, each with advice on how to avoid it. The tests with real applications show that the
- * advice works.
- */
+/** Well-known causes of violations, each with advice on how to avoid it. */
 const KNOWN_CAUSES: readonly KnownCause[] = [
   {
     matches: ({ initFile }) => initFile === 'Changed',
@@ -312,8 +309,9 @@ export function findHint(exec: RecordedExec): string | undefined {
 }
 
 /**
- * Returns a clause with the cause of a violation and its remedy. Returns undefined if the exec is allowed now, or if
- * listing its path is enough.
+ * Returns a clause with the cause of a violation and its remedy, or with the reason why there is no remedy. Returns
+ * undefined if the exec is allowed now, or if the violation is `Unlisted` and its path is not valid in a policy. If
+ * listing the path is enough, the result is undefined too, except for a hint about a volume that init containers fill.
  */
 export function describeRemedy(
   exec: WorkloadExec,

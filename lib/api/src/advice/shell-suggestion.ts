@@ -19,7 +19,7 @@ import { hasShellName, isLauncher } from '../shell/known-programs.ts';
 
 /**
  * The reason why the command of some shells is unknown.
- * - `unrecorded`: no shell command of their caller was recorded.
+ * - `unrecorded`: no shell command of their caller was recorded, or their caller is unknown.
  * - `recordedSince`: other commands of the caller are known. Either these shells ran before arguments were recorded, or
  *   a known command already stands for them.
  * - `notKept`: the commands were too long or too many to store, so the suggested rules may not allow them.

@@ -18,9 +18,12 @@ type Evidence = Omit<Question, 'nowMs'>;
 const knownAdditions = new WeakMap<WorkloadPolicy, ReadonlySet<AdvisedExec>>();
 
 /**
- * Whether an exec is a suspected attack: a program that the container may have written, or a shell command that looks
- * like an injection into another command of the same caller. It counts whether a policy or learning saw it, and even
- * after an acknowledgement, until `policy` allows it permanently. Execs from `kubectl exec` do not count.
+ * Whether an exec is a suspected attack. There are two kinds:
+ * - a violation or a learned exec of a file that the container may have written, unless {@link isUsualFile} is true
+ * - a violation whose shell command looks like an injection into another command of the same caller
+ *
+ * Such an exec counts even after an acknowledgement, until `policy` allows it permanently. An exec that is attributed
+ * to `kubectl exec` does not count.
  *
  * A false result proves nothing. An attacker's command need not resemble another one, and a status can lose the record
  * of the original command.

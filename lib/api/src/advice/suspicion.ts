@@ -91,7 +91,10 @@ export function findInjection(
   return findInjections(exec, all, rules).get(shellCommandOf(exec) ?? '');
 }
 
-/** Whether the exec descends from a shell of the application that is a violation itself. */
+/**
+ * Whether the exec may descend from a shell that the application started, and that is a violation itself. This is a
+ * guess from the callers' paths and the times of the violations.
+ */
 export function isStartedByApplicationShell(exec: SuspectedExec, all: readonly ViolationRecord[]): boolean {
   return findAncestors(exec, all).some((each) => causeOf(each) === 'applicationShell');
 }

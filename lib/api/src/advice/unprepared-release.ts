@@ -95,7 +95,7 @@ export interface AllowedScope {
 /**
  * Returns a container's shell violations that have no recorded command. Allowing shell commands cannot resolve them, so
  * their alerts keep firing. The result is empty if protect mode denied none of these shells, or if the policy shows
- * signs of an attack on the container.
+ * signs of an attack on any container within `scope`.
  */
 export function findLeftStarts({ policy, container, scope }: AllowedScope): ViolationRecord[] {
   const left = (policy.status?.violations ?? []).filter(

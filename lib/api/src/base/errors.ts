@@ -42,7 +42,7 @@ export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }
 
-/** Whether an error is a bug of the program. */
+/** Whether an error has a class that usually indicates a bug in the program, such as `TypeError`. */
 export function isProgramFault(error: unknown): boolean {
   return error instanceof TypeError || error instanceof ReferenceError || error instanceof RangeError;
 }

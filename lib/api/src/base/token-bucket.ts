@@ -29,8 +29,9 @@ export function createTokenBucket({ burst, refillMs }: Rate): TokenBucket {
 }
 
 /**
- * Returns a function that looks up the token bucket for a key, and creates it if needed. A bucket is dropped once it is
- * full again. Beyond `maxKeys`, a new key replaces the least recently used one.
+ * Returns a function that looks up the token bucket for a key, and creates it if needed. A bucket is dropped after it
+ * has been unused for as long as an empty bucket takes to fill. Beyond `maxKeys`, a new key replaces the least recently
+ * used one.
  */
 export function createTokenBuckets(rate: Rate, maxKeys: number): (key: string, nowMs: number) => TokenBucket {
   const buckets = new Map<string, { readonly bucket: TokenBucket; readonly usedMs: number }>();

@@ -10,7 +10,10 @@ import { findCredentialsIn, type KnownValues } from './redaction.ts';
  * The most credentials that are handled for one container. Each of them must be looked for in every recorded argument.
  */
 const MAX_VALUES = 256;
-/** The longest value that is searched. The kernel reports no more than this for all arguments of an exec together. */
+/**
+ * The number of bytes at the start of a value that are searched. The kernel reports no more than this for all arguments
+ * of an exec together.
+ */
 const MAX_VALUE_BYTES = 1024;
 const MAX_NAME_BYTES = 256;
 /** The number of bytes at the start of a variable that are searched for credentials. The rest is ignored. */

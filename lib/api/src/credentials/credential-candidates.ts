@@ -1,6 +1,7 @@
 // Selects the environment variables of a container that could hold a credential, and copies them for a later search.
-// This runs on a tenant's input while the container runtime waits, so it only drops what can never be a credential. It
-// compares bytes, because creating a string for each variable would take several times as long.
+// This runs on a tenant's input while the container runtime waits, so it makes only quick tests, which drop short
+// values, `PATH` and the addresses of Services. It compares bytes, because creating a string for each variable would
+// take several times as long.
 import { ContainerCredentials, MAX_VARIABLE_BYTES, MIN_VALUE_BYTES } from './container-credentials.ts';
 
 /**
@@ -10,8 +11,8 @@ const MAX_VARIABLES = 4096;
 /** The most bytes that are kept for one container. This bounds both the memory and the work of the search. */
 export const MAX_CANDIDATE_BYTES = 128 * 1024;
 /**
- * The largest gap between two adjacent environment variables in the runtime's protobuf message. The gap holds the next
- * field's tag and length.
+ * The largest gap between two environment variables that are still copied as one range. In the runtime's protobuf
+ * message, the gap between adjacent variables holds the next field's tag and length.
  */
 const MAX_GAP_BYTES = 3;
 

@@ -1,8 +1,8 @@
 // Redacts the credentials in the arguments of an exec. The agent calls `redactArguments` as soon as it decodes the
 // kernel's record, so no later code sees a credential that is recognized here.
 // A shell command is split into words, and a word can in turn be the command of a second shell, so the search is
-// recursive. Each level returns a "mask", which says for each character whether it is hidden, and why. Quotes,
-// operators, expansions and program names are never hidden.
+// recursive. Each level returns a "mask", which says for each character whether it is hidden, and why. In a string that
+// is parsed as a shell command, the quotes, operators, expansions and program names of that shell are not hidden.
 import { displayExecutable, fileNameOf } from '../paths/executable-path.ts';
 import { PLACEHOLDER, type Quoting } from '../shell/placeholders.ts';
 import { findProgramWords, isMultiCall, isShell, namesShell } from '../shell/known-programs.ts';
@@ -63,7 +63,7 @@ const JSON_START = /^[\s[]*\{\s*["']/;
 const SHELL_SYNTAX = /[ \t\n;&|(`]/;
 
 /**
- * Returns the arguments of an exec as they are recorded, with each credential replaced by a marker.
+ * Returns the arguments of an exec as they are recorded, with each recognized credential replaced by a marker.
  *
  * `known` holds the credentials from the container's environment variables. The value `unknown` means that they could
  * not be collected, so any argument could be one of them. A command with more than one word is then not returned at

@@ -1,6 +1,7 @@
-// Recognizes a token because it looks random, even if no name such as `--token` precedes it. This is used only to warn
-// about commands that go into a policy. Agents do not redact random-looking values, because an attacker's encoded
-// payload looks random too, and an incident responder needs to see it.
+// Recognizes a token because it looks random, even if no name such as `--token` precedes it. This is used only for
+// commands that go into a policy: to warn about a token, or to suggest a placeholder for it. Agents do not redact
+// random-looking values, because an attacker's encoded payload looks random too, and an incident responder needs to see
+// it.
 
 /** The settings that hold commands. */
 interface CommandLists {

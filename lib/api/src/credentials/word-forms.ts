@@ -186,7 +186,11 @@ function isInQuery({ before }: NameInWord): boolean {
   return before === '?' || before === '&';
 }
 
-/** Whether a name and a colon belong to a host or an image, such as `auth:8080` or `registry/token:latest`. */
+/**
+ * Whether a name and a colon are taken for a host or an image, such as `auth:8080` or `registry/token:latest`. That is
+ * assumed for every `NAME:VALUE` without a blank, even `password:VALUE`, unless the name is that of a known header or
+ * follows `{` or `,`.
+ */
 function isHostOrImage({ before, name, separator }: NameInWord): boolean {
   return separator === ':' && !HEADER_NAME.test(name) && before !== '{' && before !== ',';
 }

@@ -16,9 +16,9 @@ import { dangerOf } from '../policy/dangerous-executables.ts';
 import { programsOfCommand } from './hook-command.ts';
 
 /**
- * The value that learning stores as a program's caller in two cases. The first is that a policy cannot list the real
- * caller's path. The second is that the program has too many callers. In that case, this value replaces all of them
- * except the container runtime.
+ * The value that learning stores as a program's caller if the kernel reported no caller, if a policy cannot list the
+ * caller's path, or if the program has too many callers. In all three cases, this value replaces all callers of that
+ * program except the container runtime.
  */
 export const UNKNOWN_CALLER = 'Unknown';
 
@@ -39,8 +39,8 @@ export interface ReportedCall {
 
 /**
  * Converts a reported exec to what learning stores about its caller. A shell command is stored only if the application
- * may have started the shell. It is not stored if the exec comes from outside the container or from another shell,
- * because a person may have typed that command.
+ * may have started the shell. It is not stored if the exec comes from outside the container, or from a wrapper or
+ * another shell, because a person may have typed that command.
  */
 export function toObservedCaller({ path, caller, origin, command }: ReportedCall): ObservedCaller {
   if (caller === FIRST_PROGRAM) return { caller };
@@ -54,10 +54,7 @@ export function toObservedCaller({ path, caller, origin, command }: ReportedCall
     : { caller, commands: [command] };
 }
 
-/**
- * Whether the program runs the argument after `-c` as code, as shells and interpreters do. For other programs, `-c`
- * names a setting or a file.
- */
+/** Whether the program is a shell or an interpreter, so that its argument after `-c` may be code. */
 export function runsCode(path: string): boolean {
   return isShell(path) || dangerOf(path)?.class === 'interpreter';
 }
@@ -92,8 +89,8 @@ export function mergeCallers(callers: readonly ObservedCaller[]): readonly Obser
     const isShown = scripts.length <= MAX_OBSERVED_SCRIPTS && group.some((each) => each.scripts);
     return merged.slice(index, index + 1).map((call) => (isShown ? { ...call, scripts } : call));
   });
-  // If the callers exceed the size limit, first try without their script names. Only the tree that `proposal review`
-  // prints needs those names.
+  // If the callers exceed the size limit, first try without their script names. Those names are needed only to show the
+  // user which program starts which.
   const fitting = [withScripts, merged].find(
     (each) =>
       each.length <= MAX_OBSERVED_CALLERS && Buffer.byteLength(JSON.stringify(each)) <= MAX_CALLER_BYTES,

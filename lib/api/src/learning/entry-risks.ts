@@ -3,9 +3,7 @@ import { isPattern, type Settings } from '../resources/rule-settings.ts';
 import { dangerOf } from '../policy/dangerous-executables.ts';
 import { isWorldWritable } from '../paths/world-writable.ts';
 
-/**
- * Returns the warnings about paths and patterns that are about to be allowed, for every command or page that adds them.
- */
+/** Returns the warnings about paths and patterns that are about to be allowed. */
 export function describeRisks({
   allowed = [],
   allowedPatterns = [],

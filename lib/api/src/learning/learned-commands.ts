@@ -137,8 +137,8 @@ export function listLearnedCommands(
       suggestCommands(commands.filter((each) => each.some(hasMark)).map(toSeen));
     const offered = new Set<string>();
     for (const offer of offers.map(withChosenCodeListed)) {
-      // A shell that reads commands from its input, such as `sh -s`, is skipped here. The next loop lists its command
-      // line as it is, and `--restrict` warns about it separately.
+      // Skip a command whose arguments do not show what it runs, such as `sh -s`. The next loop lists its command line
+      // as it is. If the command starts a shell that reads from its input, `--restrict` warns about it separately.
       if (offer.kind === 'unlistable' && offer.cause === 'openShell') continue;
       for (const { command } of offer.seen) offered.add(command.join('\0'));
       if (offer.kind === 'listed') settings.push(offer.settings);

@@ -62,8 +62,9 @@ export function mergeStates(all: readonly State[]): State {
 }
 
 /**
- * Returns a key for grouping loaded files, such as libraries. Two files get the same key if the same path or pattern in
- * a policy would allow both. Returns undefined if no path or pattern can allow the file.
+ * Returns a key for grouping loaded files, such as libraries. Two files get the same key if they were loaded in the
+ * same way, and the same path or pattern would be listed for both. All memory files count as one path. Returns
+ * undefined if the path is too long, or if no path or pattern can be listed for the file.
  */
 export function loadKey(file: LoadedFile): string | undefined {
   if (file.path.length > MAX_MARKED_BYTES) return undefined;
@@ -110,7 +111,9 @@ export function loadsOf(observations: readonly Observation[]): ObservedLoads {
 
 /**
  * Extends a container's rules so that they allow the learned files that are not from the image. Such files are added to
- * lists such as `allowedDrift` and `allowedLibraries`. A file with a generated name is added as a pattern.
+ * lists such as `allowedDrift` and `allowedLibraries`. A file with a generated name is added as a pattern. Two kinds of
+ * files are not added: those that {@link findStrayFiles} returns under `drift: Deny`, and libraries that only a pattern
+ * for their whole directory could allow.
  * @param observations the observations of that container
  */
 export function withLearnedFiles(
@@ -164,7 +167,8 @@ export function findStrayFiles(observations: readonly Observation[]): readonly O
 
 /**
  * Returns the milliseconds from a container's start until a program first ran. If the container started several times,
- * the latest start before that exec counts. If learning saw no start, the container's first observed exec counts.
+ * only its first and last start are recorded, and the latest recorded start before that exec counts. If learning saw no
+ * start, the container's first observed exec counts.
  */
 export function msAfterStart(
   { firstSeen }: Pick<Observation, 'firstSeen'>,
@@ -231,7 +235,8 @@ export function isMemoryFile({ path, loadedAs }: LoadedFile): boolean {
 
 /**
  * Returns what a policy must list to allow a file: the file's path, or a pattern if its name is generated. Returns
- * undefined for a path that contains `*`, because that character of a tenant's file name would become a wildcard.
+ * undefined if the path is invalid or too long for lists such as `allowedDrift`. Also returns undefined for a path that
+ * contains `*`, because that character of a tenant's file name would become a wildcard.
  */
 function entryOf(file: FileFacts & { readonly path: string }) {
   const { path: text, fileState, readOnlyVolume, loadedAs } = file;

@@ -13,8 +13,9 @@ import { hasShellName, isLauncher } from '../shell/known-programs.ts';
 const MAX_TEXT_BYTES = 4 * 1024;
 const MAX_BYTES = 5 * 1024;
 /**
- * Limits that make a `CommandSample` keep only one example of shell commands that differ only in a value, such as `gzip
- * a.log` and `gzip b.log`. The number of commands is unlimited, because `MAX_TEXT_BYTES` already bounds the result.
+ * Limits that make a `CommandSample` keep one example of shell commands that differ only in a value, such as
+ * `gzip a.log` and `gzip b.log`. A further example is kept only if it changes the suggested rule. The number of
+ * commands is unlimited, because `MAX_TEXT_BYTES` already bounds the result.
  */
 const NEEDED = { ofOneShape: 1, regular: Infinity, additions: Infinity, all: Infinity };
 const EVIDENCE = { ...NEEDED, ofOneShape: SAMPLE_OF_SHAPE };
@@ -32,9 +33,9 @@ export function toShellStarts(path: string, call: ObservedCaller, time: string):
 }
 
 /**
- * Merges the samples of shell commands that agents report during learning. A command is dropped if the rule that is
- * suggested for the other commands already allows it. If a command exceeds the size limit, only its count is kept, in
- * an entry that has no `command`.
+ * Merges the samples of shell commands that agents report during learning. A command is dropped if the sample already
+ * has `SAMPLE_OF_SHAPE` similar commands, and the command would not change the rule that is suggested for them. If a
+ * command exceeds the size limit, only its count is kept, in an entry that has no `command`.
  *
  * The same report can arrive twice. So counts from overlapping periods are not added up, and the result may be too low.
  */
@@ -50,7 +51,7 @@ export function mergeShellStarts(all: readonly ObservedShellStart[]): readonly O
     else withoutText.push(counted);
   }
   // An entry that has no `command` tells later code that some shell commands are missing from the sample. Put those
-  // entries first, so that the size limits below never cut them off.
+  // entries first, so that the size limits below cut them off last.
   const kept = [...mergeEqual(withoutText), ...merged.filter((start) => withText.has(start))];
   let total = 0;
   return kept.slice(0, MAX_OBSERVED_SHELL_STARTS).filter((start) => (total += sizeOf(start)) <= MAX_BYTES);

@@ -11,7 +11,8 @@ import { strengthenProposal } from './promotion.ts';
 
 /**
  * The result of applying `--restrict` to a policy: the rules are already `present`, are `impossible` to derive, or were
- * `derived`. `container` is the first container that lacks such rules. All messages are escaped for printing.
+ * `derived`. `container` is the first container that lacks such rules, or `OTHER_CONTAINERS` if that container uses the
+ * policy's `defaultRules`. All messages are escaped for printing.
  */
 export type PolicyRestriction =
   | { readonly kind: 'present' }

@@ -6,7 +6,7 @@ import { programsOfCommand } from './hook-command.ts';
 
 /**
  * A program in the tree, with the programs that it starts. If a program occurs twice in one part of the tree, only one
- * of its nodes has children.
+ * of its nodes has children. The exception is an interpreter, which has separate children below each script.
  */
 export interface ProgramNode {
   readonly executablePath: ExecutablePath;
@@ -38,7 +38,7 @@ interface TreeFacts {
   readonly commandsOf: (call: Call) => readonly (readonly string[])[];
 }
 
-/** Arranges the calls of a container into a tree in which each call appears at least once. */
+/** Arranges the calls of a container into a tree. A call whose caller is unknown is left out. */
 export function createProgramTree(facts: TreeFacts): ProgramTree {
   const { application, restricted, commandsOf } = facts;
   const calls = belowScripts(facts);
@@ -120,7 +120,7 @@ function belowScripts({ calls, application }: TreeFacts): Edge[] {
 
 /**
  * Builds one section (startup, probes or application) of the tree that shows which program starts which. The children
- * of each program are listed only once in a section.
+ * of each program are listed only once in a section, and those of an interpreter once for each script.
  */
 class TreePart {
   readonly #facts: TreeFacts;

@@ -168,7 +168,8 @@ export function promote(proposal: WorkloadPolicyProposal, mode: PolicyMode): Par
 
 /**
  * The obstacles to `--restrict` that a user can remove, for example by restarting the workload. With one of these, the
- * command fails. With any other obstacle, the command warns and leaves the rules of that container unchanged.
+ * command fails. With any other obstacle, the command warns and does not restrict that container. It then fails only if
+ * no container is left to restrict.
  */
 const REPAIRABLE: ReadonlySet<Obstacle['kind']> = new Set(['noCallers', 'noStart', 'noPodSpec']);
 
@@ -252,8 +253,8 @@ export function strengthenProposal(
 
 /**
  * Returns the proposal with `drift: Deny` in each container that does not set `drift`. Learned files that are not from
- * the image are added to lists such as `allowedDrift`, so that they still run. If `--restrict` has already processed a
- * container, that container has both changes.
+ * the image are added to lists such as `allowedDrift`, with the exceptions that {@link withLearnedFiles} describes. A
+ * container to which `--restrict` was applied already has both changes.
  */
 function withDriftDenied(
   proposal: WorkloadPolicyProposal,

@@ -8,8 +8,8 @@ import type { Writable } from '../base/writable.ts';
 
 /**
  * The reasons why a reviewer should look at a learned path.
- * - `dangerous`: the program can run or create anything.
- * - `interactive`: it was only started from outside the container, as by `kubectl exec`.
+ * - `dangerous`: the program is useful to an attacker, as a shell, a compiler or a download tool is.
+ * - `interactive`: it was only started from outside the container, as by `kubectl exec`, and no probe or hook names it.
  * - `writable`: it is in a world-writable directory.
  * - `once`: it ran only once.
  * - `oneNode`: it ran on one node, while other programs of the container ran on more.

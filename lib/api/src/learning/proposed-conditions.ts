@@ -109,9 +109,12 @@ interface ContainerFacts {
 }
 
 /**
- * Derives the rules of `--restrict` for each container of a proposal. The rules deny the programs of start-up, probes
- * and hooks to the application and to `kubectl exec`. Every learned exec stays allowed, with two exceptions: execs that
- * can only have come from `kubectl exec`, and shell commands that `findings` reports as left out or denied.
+ * Derives the rules of `--restrict` for each container of a proposal. The rules deny to the application the programs
+ * that only start-up, probes and hooks need, and they limit `kubectl exec` to the listed commands. The learned execs of
+ * allowed programs stay allowed, except:
+ * - execs that can only have come from `kubectl exec`
+ * - shell commands that `findings` reports as left out or denied
+ * - files that are not from the image, and that {@link withLearnedFiles} does not add
  */
 export function proposeConditions(
   proposal: WorkloadPolicyProposal,
@@ -247,7 +250,8 @@ interface Division {
 
 /**
  * Divides a container's programs into those that stay in `allowed` and those that move to `allowedInScripts`. A program
- * stays in `allowed` if it may be the application, or if its caller is unknown. The programs that it starts stay in
+ * stays in `allowed` if it may be the application, if its caller is unknown, if it cannot be moved to
+ * `allowedInScripts`, or if it is a changed file that starts other programs. The programs that it starts stay in
  * `allowed` too, unless learning recorded the exact commands with which they were started.
  */
 function dividePrograms(
@@ -385,7 +389,10 @@ function wereLoadsLearned(observations: readonly Observation[]): boolean {
   return loadsOf(observations).fromStart === true;
 }
 
-/** Yields a warning for each way in which the application may still run arbitrary shell commands. */
+/**
+ * Yields a warning for each way in which the application may still run arbitrary shell commands. Also warns if the
+ * container runs cron, because learning may have missed a job.
+ */
 function* findWaysToShell(
   { observations }: ContainerFacts,
   { isApplicationKnown, open }: Division,

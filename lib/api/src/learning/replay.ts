@@ -129,7 +129,10 @@ function replayExecs(
   }
 }
 
-/** Promotion adds paths to lists such as `allowedDrift`, for files that are not from the image. Adds notes on them. */
+/**
+ * Adds notes on the entries that promotion adds to lists such as `allowedDrift`, for files that are not from the image.
+ * Also reports if learning has not recorded all of the container's libraries.
+ */
 function reviewAdditions(
   { name, learnedRules, rules, observations }: ReplayedContainer,
   findings: Findings,

@@ -17,7 +17,10 @@ export const TREE_TITLES = {
   application: 'application',
 } as const satisfies Record<keyof ProgramTree, string>;
 
-/** Returns a clause that says what `--restrict` will deny to a container's application and to `kubectl exec`. */
+/**
+ * Returns a clause that says what `--restrict` will deny to a container's application and to `kubectl exec`. Returns
+ * undefined if `--restrict` cannot derive rules for the container.
+ */
 export function describeClosed({ containerName, executables }: ContainerConditions): string | undefined {
   if (executables === undefined) return undefined;
   const rank = (path: string): number => Number(dangerOf(path) === undefined);

@@ -33,7 +33,10 @@ export interface ShellStart extends RecordedExec {
 
 type Times = Pick<ShellStart, 'firstSeen' | 'lastSeen'>;
 
-/** Returns the starts of shells and wrappers that learning saw in a container, except those from `kubectl exec`. */
+/**
+ * Returns the starts of shells and wrappers that learning saw in a container. Starts that only `kubectl exec` can have
+ * caused are left out. So are those that the container runtime made itself, for the entrypoint, a probe or a hook.
+ */
 export function findLearnedStarts(
   proposal: WorkloadPolicyProposal,
   container: string,

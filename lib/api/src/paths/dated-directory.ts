@@ -25,14 +25,18 @@ export function withoutDatedDirectory(path: ExecutablePath): ExecutablePath | un
   return short.ok ? short.value : undefined;
 }
 
-/** Returns the path as the kernel looks it up in a volume, which is without the kubelet's timestamped directory. */
+/**
+ * Returns the path as the kernel looks it up in a read-only volume, which is without the kubelet's timestamped
+ * directory. `shortened` is always true in the result, even if the given path has no such directory.
+ */
 export function lookedUpInVolume(path: ExecutablePath): LookedUpPath {
   return { path: withoutDatedDirectory(path) ?? path, shortened: true };
 }
 
 /**
  * Whether an allow-list contains the path. A listed path may contain the kubelet's timestamped directory, as in
- * `/config/..2026_01_02_03_04_05.1/run`. It then also allows the same file under any other timestamp.
+ * `/config/..2026_01_02_03_04_05.1/run`. If `shortened` is true, it also allows the same file under any other
+ * timestamp.
  */
 export function isListed(allowed: readonly ExecutablePath[], { path, shortened }: LookedUpPath): boolean {
   if (allowed.includes(path)) return true;

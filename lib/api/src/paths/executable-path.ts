@@ -10,8 +10,9 @@ declare const executablePath: unique symbol;
 export type ExecutablePath = string & { readonly [executablePath]: true };
 
 /**
- * What kind of file was executed. Only a `file` can be allowed. A `deleted` file has lost its name, and a `memfd` never
- * had one. A `foreignMount` is outside the task's mount namespace, and can imitate any path.
+ * What kind of file was executed. Only a `file` can be allowed by listing its path in `allowed`. A `deleted` file has
+ * lost its name, and a `memfd` never had one. A `foreignMount` is outside the task's mount namespace, and can imitate
+ * any path.
  */
 export type ExecutableKind = 'file' | 'deleted' | 'memfd' | 'foreignMount';
 

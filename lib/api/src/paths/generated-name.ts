@@ -78,7 +78,10 @@ function gitHookPattern(path: ExecutablePath): PathPattern | undefined {
   return pattern.ok ? pattern.value : undefined;
 }
 
-/** Replaces the generated part of each component of a path with `replacement`. The path must not contain `*`. */
+/**
+ * Replaces the generated part of each component of a path with `replacement`. A `*` in the path counts as a generated
+ * part too.
+ */
 export function withoutGeneratedNames(path: string, replacement: string): string {
   let directory = '';
   const names = path.split('/').map((name) => {

@@ -15,8 +15,8 @@ export interface PluginRequirement {
   /** The key of the annotation that applies to the container. */
   readonly annotation: string;
   /**
-   * The names of the plugins. Undefined if the value is not a list of names, in which case the runtime refuses the
-   * container.
+   * The names of the plugins. Undefined if the value is too long to parse, or is not a list of names. A runtime with
+   * NRI's validator turned on refuses the container in the second case.
    */
   readonly plugins: readonly string[] | undefined;
 }

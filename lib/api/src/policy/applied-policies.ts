@@ -62,7 +62,10 @@ export interface AppliedPolicy<P = WorkloadPolicy> {
   readonly policy: P;
   readonly rules: EffectiveRules;
   readonly mode: PolicyMode;
-  /** Whether the container must not start if this policy cannot be enforced. */
+  /**
+   * Whether the agent keeps the container from starting if this policy cannot be enforced. Settings such as
+   * `NRI_FAILOPEN` override this.
+   */
   readonly isRefusable: boolean;
 }
 
@@ -72,12 +75,15 @@ export interface PolicySelection<P = WorkloadPolicy> {
    */
   readonly isExempt: boolean;
   /**
-   * Set if the pod's policy label is invalid, or names a policy that does not exist. The agent then keeps new
-   * containers of the pod from starting. Containers that already run get only the other policies, which are in
+   * Set if the pod's policy label is invalid, or names a policy that does not exist. By default, the agent then keeps
+   * new containers of the pod from starting. Containers that run anyway get only the other policies, which are in
    * `applied`.
    */
   readonly unresolved?: Extract<PolicyBinding, { kind: 'policy' | 'invalid' }>;
-  /** Whether the container must be kept from starting if the agent cannot apply any of its policies. */
+  /**
+   * Whether the agent keeps the container from starting after a failure that affects all of its policies. Settings such
+   * as `NRI_FAILOPEN` override this.
+   */
   readonly isRefusable: boolean;
   /**
    * The policies that restrict the container, without repeats and in this order: the named or default policy, the

@@ -10,7 +10,7 @@ const PREFIXES: ReadonlyMap<string, string> = new Map(Object.entries(SHORT_KINDS
 /** What the policy label of a pod says. */
 export type PolicyBinding =
   | { readonly kind: 'unlabelled' }
-  /** An empty label explicitly selects no policy. */
+  /** The label is empty, and names no policy. A default policy and the policies for all pods still apply. */
   | { readonly kind: 'empty' }
   | { readonly kind: 'policy'; readonly policyName: string }
   /** The label's value is not a valid policy name. `message` says why, and is safe to print. */
