@@ -12,7 +12,7 @@ export interface CertificateStoreOptions {
   readonly names?: CertificateFileNames;
   /**
    * Called with the error if the files are invalid, or if a listener throws. Invalid files leave the previous
-   * certificate in use.
+   * certificate in use. If the next read fails with the same error, the callback is not called again.
    */
   readonly onRefused: (error: unknown) => void;
   /**
@@ -33,7 +33,8 @@ export interface CertificateStore {
   start(): Promise<void>;
   stop(): void;
   /**
-   * Returns the last key pair that was valid when it was read. It may have expired since, so check `notAfter`.
+   * Returns the last key pair that was valid when it was read, or the pair from `placeholder` if there has been none.
+   * The pair may have expired since, so check `notAfter`.
    *
    * @throws Error if the store has not been started
    */

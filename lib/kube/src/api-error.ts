@@ -8,7 +8,10 @@ export class ApiError extends Error {
   readonly code: number;
   /** The `reason` of the Status, such as `AlreadyExists`; empty if the response was not a Status. */
   readonly reason: string;
-  /** The time that the server asks the client to wait before a retry, if the server sent `Retry-After`. */
+  /**
+   * The time that the server asks the client to wait before a retry, from the header `Retry-After` or else from the
+   * Status's `details.retryAfterSeconds`.
+   */
   readonly retryAfterMs: number | undefined;
   /** The `message` of the Status, truncated to 2,000 characters. */
   readonly serverMessage: string;

@@ -63,8 +63,8 @@ export function createEventSeries(): EventSeries {
 
   /**
    * Decides in which Event an occurrence is counted, and returns that Event's key and message. Once an object has had
-   * 10 different messages with the same type and reason, all further new messages are counted in one Event, which is
-   * marked "(combined from similar events)".
+   * 10 different messages with the same type and reason, further new messages are counted in one Event, which is marked
+   * "(combined from similar events)". That ends after 10 minutes without an occurrence of that type and reason.
    */
   function combine(kindKey: string, message: string, nowMs: number): { key: string; message: string } {
     const kind = recall<Kind>(kinds, kindKey, () => ({ messages: new Set(), lastMs: nowMs }));

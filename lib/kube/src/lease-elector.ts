@@ -55,7 +55,10 @@ export interface LeaseElectorOptions {
   readonly onStarted: (leadership: AbortSignal) => void;
   /** Called when this process stops leading. */
   readonly onStopped: (reason: string) => void;
-  /** Called with the error of each failed request. Must not throw. */
+  /**
+   * Called if a request fails, or if `onStarted` or `onStopped` throws. A conflict while acquiring or renewing the
+   * lease is not reported. Must not throw.
+   */
   readonly onError?: (error: unknown) => void;
   /** A monotonic clock, in milliseconds. */
   readonly monotonicMs?: () => number;
@@ -152,7 +155,7 @@ export function createLeaseElector(options: LeaseElectorOptions): LeaseElector {
   });
 
   async function attempt(signal: AbortSignal): Promise<void> {
-    // The leader renews its cached lease, and reads it again only after a conflict.
+    // The leader renews its cached lease, and reads it again only after a conflict or another error.
     if (leadership === undefined || lease === undefined) await read(signal);
     if (observed !== undefined && isHeldByOther(observed, identity, monotonicMs())) {
       mayHoldLease = false;

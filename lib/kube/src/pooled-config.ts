@@ -14,7 +14,10 @@ const CONNECT_TIMEOUT_MS = 10_000;
  * be first, or it could send a request on a connection that the server is just closing.
  */
 const IDLE_MS = 60_000;
-/** The most connections that the client opens to the API server. Each open watch occupies one connection. */
+/**
+ * The most connections that the client opens to the API server, unless it connects through a proxy. Each open watch
+ * occupies one connection.
+ */
 export const MAX_CONNECTIONS = 32;
 
 /** The API server's address, the client's credentials, and the shared connections. */

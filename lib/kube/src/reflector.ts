@@ -17,7 +17,7 @@ const INITIAL_EVENTS_END = 'k8s.io/initial-events-end';
 /**
  * A lower bound for the time that it takes to restore etcd from a backup. If the reflector waits longer than this
  * between two attempts, a restore could happen unnoticed, so the reflector then lists the objects again instead of
- * resuming its watch.
+ * resuming its watch. That does not apply if the server asked for the wait with `Retry-After`.
  */
 const SHORTEST_RESTORE_MS = 4_000;
 
@@ -25,8 +25,8 @@ export interface ReflectorTimings {
   /** The reflector asks the server to end each watch after a random time between this value and twice this value. */
   readonly watchSeconds: number;
   /**
-   * A watch that delivers no event for this long counts as lost, and is opened again. A healthy server sends a bookmark
-   * about every minute.
+   * A watch that delivers no event for this long counts as lost, and the reflector lists the objects again. A healthy
+   * server sends a bookmark about every minute.
    */
   readonly silenceMs: number;
   /**
@@ -37,7 +37,10 @@ export interface ReflectorTimings {
   readonly backOff: BackOffSettings;
   /** The backoff is reset once a watch has lasted this long. */
   readonly stableMs: number;
-  /** The interval at which the reflector lists all objects again. With 0, there are no periodic lists. */
+  /**
+   * The time after which the reflector lists all objects again. The reflector does not interrupt a watch for that, so
+   * the list comes only when the current watch ends. With 0, there are no periodic lists.
+   */
   readonly resyncMs: number;
 }
 
@@ -64,8 +67,9 @@ export interface WatchedObjects {
 export interface ReflectorOptions<Value, IndexName extends string> extends WatchedObjects {
   readonly store: ObjectStore<Value, IndexName>;
   /**
-   * Awaited before each object of a watch is passed to the store, so that the caller can prepare an expensive transform
-   * without blocking the event loop. It is not called for a list that is read in pages. Must not reject.
+   * Awaited before each added or modified object of a watch is passed to the store, so that the caller can prepare an
+   * expensive transform without blocking the event loop. It is called for a list only if that list is streamed through
+   * a watch. Must not reject.
    */
   readonly beforeStore?: ((object: KubeObject) => Promise<void>) | undefined;
   /** Called after each change of the store. If the callback throws, the error is counted and passed to `onError`. */
@@ -75,12 +79,15 @@ export interface ReflectorOptions<Value, IndexName extends string> extends Watch
    * the list has a lower resource version than the store had before, as happens after a restore of etcd.
    */
   readonly onListed?: (list: { readonly isOlder: boolean }) => void;
-  /** Called with each error and the wait until the next attempt. Must not throw. */
+  /**
+   * Called with an error and the wait until the next attempt. It is not called if a streamed list fails and the
+   * reflector falls back to reading the list in pages. Must not throw.
+   */
   readonly onError?: (error: unknown, waitMs: number) => void;
   readonly timings?: Partial<ReflectorTimings>;
   /**
    * How the reflector lists objects. With `watch`, the default, it streams them through a watch if the server supports
-   * that. With `list`, it always reads them in pages.
+   * that. With `list`, it reads them in pages. Printer columns (see `view`) are listed in one response in both cases.
    */
   readonly initial?: 'watch' | 'list';
   /**
@@ -254,7 +261,8 @@ export function createReflector<Value, IndexName extends string = never>(
   /**
    * Lists the objects by streaming them through a watch, and then follows that watch until it ends. Returns false if
    * the streamed list failed, and the caller must then list in pages. For example, an API server answers 500 if its
-   * etcd is too old for streamed lists, and some proxies never deliver the bookmark that ends the list.
+   * etcd is too old for streamed lists, and some proxies never deliver the bookmark that ends the list. Throws instead
+   * if the server is overloaded or refuses connections, or if the watch fails after the list was complete.
    */
   async function streamAndFollow(): Promise<boolean> {
     const silent = new AbortController();

@@ -19,8 +19,8 @@ let isRunning = false;
 
 /**
  * Runs a generator to its end, and pauses it regularly so that it does not block the event loop. Resolves with the
- * generator's return value, or rejects with its error. If no other generator is running, this one starts synchronously,
- * inside this call.
+ * generator's return value, or rejects with its error. If no other generator is running, this one usually starts
+ * synchronously, inside this call.
  */
 export function runInSlices<Result>(steps: Steps<Result>): Promise<Result> {
   const { promise, resolve, reject } = Promise.withResolvers<Result>();

@@ -31,7 +31,7 @@ export interface CodecOptions {
 /**
  * Creates the codec for a protobuf message type. It encodes a 64-bit integer from a number or a bigint, and decodes it
  * as a bigint. Enums are numbers. After decoding, an absent field has its default value, and an absent submessage is
- * null.
+ * null. A field that is declared `optional` stays absent.
  *
  * @param name the full name of the message type, such as `grpc.health.v1.HealthCheckRequest`
  */

@@ -28,8 +28,9 @@ export interface Acknowledgement {
   readonly violations?: Cursor;
   readonly observations?: Cursor;
   /**
-   * The number of further reports with violations or learned programs that the agent may send. The number replaces
-   * whatever is left of the previous limit, and is not added to it. {@link WatchRequest.credit} sets the first limit.
+   * The number of further reports with violations or learned programs that the agent may send. The first new violations
+   * of a quiet workload are exempt from that limit. A number above 0 replaces whatever is left of the previous limit,
+   * and is not added to it. {@link WatchRequest.credit} sets the first limit.
    */
   readonly credit?: number;
 }

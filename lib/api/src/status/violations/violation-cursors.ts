@@ -13,8 +13,9 @@ import { readVarint, toVarint } from './varint.ts';
 
 /**
  * The fields of a status that say how far each agent's violation log has been read.
- * Up to 200 positions are written out in `mergedFrom`, which every release can read. More are packed into
- * `mergedFromPacked`, at about 11 characters each. That field is Base64 of a list sorted by node hash. An entry has:
+ * Up to 200 positions are written out in `mergedFrom`, which every release can read. Once there are more, the status
+ * packs its positions into `mergedFromPacked` from then on, at about 11 characters each. That field is Base64 of a list
+ * sorted by node hash. An entry has:
  * - the difference to the previous entry's node hash, as a varint
  * - three bytes of a hash of the node's name and the log's incarnation
  * - the sequence number, as a varint
@@ -58,8 +59,8 @@ export interface CursorReader {
   /** Returns the sequence number of the last entry that was counted from this violation log, or 0. */
   sequenceOf(source: Source): number;
   /**
-   * Whether the status has counted any violation from this node. Hashes can collide: with 5,000 packed nodes, the
-   * result is wrongly true for one in 3,000 other nodes.
+   * Whether the status stores a position in any violation log of this node. Hashes can collide: with 5,000 packed
+   * nodes, the result is wrongly true for about one in 3,000 other nodes.
    */
   has(nodeName: string): boolean;
 }
@@ -86,9 +87,10 @@ export function readCursors({ mergedFrom, mergedFromPacked }: StoredCursors): Cu
 /**
  * Returns the status fields that say how far each agent's violation log has been read, updated with the positions in
  * `moved`. A position never moves backwards. If there are too many positions, the function first drops the positions of
- * nodes that have no agent, and then the positions in a node's older logs.
+ * nodes that have no agent, and then the positions in a node's older logs. If `moved` is empty, nothing is dropped.
  * @param nodeNames the nodes that have an agent
- * @param recent the nodes that may still resend violations. If it is given, the positions of other nodes are dropped.
+ * @param recent the nodes that may still resend violations. If it is given, the stored positions of other nodes are
+ * dropped, except the packed positions of nodes that have an agent.
  */
 export function advanceCursors(
   { mergedFrom: stored, mergedFromPacked }: StoredCursors,

@@ -13,7 +13,10 @@ export interface PolicyViolation extends ViolationItem {
   readonly policy: string;
 }
 
-/** The records of two policies are taken for the same exec only if their latest times differ by at most this much. */
+/**
+ * The records of two policies are taken for the same exec if their latest times differ by at most this much. A trial's
+ * record is matched more loosely with a record of its cluster policy; see {@link isTrialOf}.
+ */
 const TOLERANCE_MS = 2_000;
 /** How far the status of one policy may lag behind that of another, because each status is written separately. */
 export const STATUS_LAG_MS = 120_000;
@@ -99,8 +102,8 @@ export function withRecordedArguments(
 
 /**
  * Whether the violations that two policies recorded for one program may describe the same exec. Their latest
- * occurrences must be at about the same time. Otherwise one policy has allowed an exec that the other reported, so the
- * two records do not describe the same execs.
+ * occurrences must be at about the same time, because otherwise one policy may have allowed an exec that the other
+ * reported.
  */
 function mayBeSameExec(one: ViolationRecord, other: ViolationRecord): boolean {
   // A process that was found already running cannot be the exec that another policy saw being started.

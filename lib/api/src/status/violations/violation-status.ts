@@ -25,10 +25,11 @@ const MAX_COUNT = 2 ** 52;
 
 /**
  * The size limit of a status in a large cluster, where the status has `mergedFromPacked`. The status should stay below
- * 100 KB. The last 1,000 bytes are left for counts that are filled in after the size is measured.
+ * 100 KB, not counting its acknowledged violations, which have a limit of their own. The last 1,000 bytes are left for
+ * counts that are filled in after the size is measured.
  */
 const MAX_PACKED_STATUS_BYTES = 99_000;
-/** The size of a record with the longest path, caller and arguments. */
+/** The approximate size of a record with the longest path, caller and arguments. */
 const LARGE_RECORD_BYTES = 12_000;
 export const MAX_LOST_EVIDENCE_BYTES = 48 * 1024;
 /**
@@ -215,7 +216,8 @@ function toCandidate(violation: ViolationRecord): Candidate {
 
 /**
  * Returns the number of bytes that the active violations of a status may take. In large clusters, where the status has
- * `mergedFromPacked`, the total size of the status is limited too. The violations then get what the other fields leave.
+ * `mergedFromPacked`, the violations get what the other fields leave of {@link MAX_PACKED_STATUS_BYTES}, but at least
+ * the room for one large record. Acknowledged violations do not reduce that room.
  */
 export function roomForRecords(status: WorkloadPolicyStatus): number {
   if (status.mergedFromPacked === undefined) return MAX_VIOLATION_RECORD_BYTES;

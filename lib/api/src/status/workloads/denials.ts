@@ -57,7 +57,7 @@ export interface KnownExecs<Other extends KnownExec> {
   readonly otherExecs: readonly Other[];
   /**
    * The containers in which a process can be started from outside by something other than `kubectl exec`. These are the
-   * containers that have an exec probe or an exec hook, or that share their processes with another container.
+   * containers that have an exec probe or an exec hook, or that share a process namespace with their pod or the host.
    */
   readonly enteredContainers: ReadonlySet<string>;
 }
@@ -71,8 +71,8 @@ export interface Denials<Other extends KnownExec> {
 
 /**
  * Returns the known execs of a workload that run today, but that the rules in `change.after` would deny. Temporary
- * exceptions are ignored, because they will end. A violation that lacks its path or its shell command cannot be
- * decided, so it is skipped here, and `EvidenceGaps` reports it.
+ * exceptions are ignored, because they will end. A violation that is too incomplete to be decided is skipped here, and
+ * `EvidenceGaps` reports it. An example is a shell whose command was not recorded, if the rules list shell commands.
  */
 export function findDenials<Other extends KnownExec>(
   change: RuleChange,
@@ -187,9 +187,9 @@ export function describeDenials(
 }
 
 /**
- * Whether the exec `other` has the arguments needed to count as a repeat of the suspected attack `one`. The arguments
- * must be equal only for a shell that was denied to its caller (reason `Caller`). Otherwise every shell command of the
- * container would be counted as part of the attack.
+ * Whether the exec `one` has the arguments needed to count as a repeat of the suspected attack `other`. The arguments
+ * must be equal only if that attack is a program, such as a shell, that was denied to its caller (reason `Caller`).
+ * Without this check, every shell command of the container would be counted as part of the attack.
  */
 function hasSameArguments({ exec: one }: KnownExec, { exec: other }: KnownExec): boolean {
   return other.reason !== 'Caller' || isDeepStrictEqual(one.arguments, other.arguments);

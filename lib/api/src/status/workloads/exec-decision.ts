@@ -1,5 +1,4 @@
-// Computes the answer of `explain` and of the browser page: whether an exec would run in a pod, and how certain that
-// is.
+// Computes the answer of `explain`: whether an exec would run in a pod, and how certain that is.
 import type { ExecutablePath } from '../../paths/executable-path.ts';
 import { describeCaller, RUNTIME } from '../../resources/exec-origin.ts';
 import { type FileFacts, toFileFacts } from '../../resources/file-state.ts';
@@ -36,7 +35,11 @@ export interface ExecDecision {
   readonly byPolicy: 'runs' | 'denied';
   /** The reason why `answer` may differ from `byPolicy`, or an empty string. */
   readonly note: string;
-  /** The assumptions about the path, the file and the caller on which the answer depends, each as a clause. */
+  /**
+   * The assumptions about the path, the file, the caller and redacted arguments on which the answer depends, each as a
+   * clause. The list is empty if the node is known to deny nothing in the container, for example because of `agent
+   * override`. The fields `assumption` and `callerAssumption` can be set even then.
+   */
   readonly assumptions: readonly string[];
   /**
    * What happens to the exec, in more detail:
@@ -64,7 +67,7 @@ export interface ExecDecision {
   readonly sameName: readonly ExecutablePath[];
   /**
    * The name of the policy with `binding.namespaceDefault`, if that policy applies to the container. Such a policy
-   * covers the pods that name no policy in their label.
+   * covers the pods that name no policy in their label, and the containers that a named policy leaves unrestricted.
    */
   readonly namespaceDefault?: string | undefined;
   /** The issue that a policy's status lists for the pod's node, for example that the policy is not loaded yet. */
@@ -290,8 +293,9 @@ function findLinkAssumption(
 
 /**
  * Returns what the answer of `explain` assumes about the file's state, such as "it is an unchanged file of the image".
- * Returns undefined if the state makes no difference to the answer. Even a state that a violation recorded is only an
- * assumption, because the file may have changed since, and a new pod has new volumes.
+ * Returns undefined if the state makes no difference to the answer, and normally also for a file that has drifted.
+ * Other states are only assumptions even if a violation recorded them, because the file may have changed since, and a
+ * new pod has new volumes.
  */
 function findFileAssumption(
   { file, stateRecord }: KnownFile,

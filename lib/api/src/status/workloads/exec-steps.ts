@@ -1,4 +1,5 @@
-// The steps that `explain` prints below its answer: one question for each decision that the kernel takes.
+// The steps that `explain -o wide` prints below its answer. They are questions and answers that show which policies
+// apply to an exec, and which of their rules decide it.
 import type { ExecutableRules } from '../../resources/container-rules.ts';
 import { describeCaller } from '../../resources/exec-origin.ts';
 import { INIT_FILE_WORDS, isChanged } from '../../resources/file-state.ts';
@@ -37,7 +38,8 @@ export interface ExplainedStep {
 
 /**
  * Yields the questions and answers with which `explain` shows how the policies decide on an exec. If the exec violates
- * some policies, only those are explained in detail. Each of the other policies gets a single line.
+ * some policies, only their rules are explained. For the other policies, the steps say only why the policy applies,
+ * which of its exceptions apply, and that it allows the exec.
  */
 export function* explainSteps(
   exec: ExecQuery,

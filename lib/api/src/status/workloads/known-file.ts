@@ -15,9 +15,9 @@ import type { Writable } from '../../base/writable.ts';
 
 /**
  * An exec that a user asks about, as with `explain`, together with its container and policies. Facts that the user
- * leaves out are taken from the pod's violations of the same path. If the user gives `fileState`, `caller` or
- * `command`, only the violations with that value are used. If there is no such violation, the user's value is taken as
- * it is.
+ * leaves out are taken from the pod's violations of the same path. If `fileState` says that the file has changed, only
+ * the violations of a changed file are used. A `caller` or a `command` that the user gives replaces the recorded one,
+ * but the file's state can still come from a violation with another caller or command.
  */
 export interface ExecQuery extends FileFacts, EnforcementFacts {
   readonly podName: string;
@@ -54,7 +54,7 @@ export interface PodVolume {
    * field `initFiles` can allow the files of such a volume only if the volume is on disk.
    */
   readonly initMedium?: 'disk' | 'memory' | undefined;
-  /** The last time that one of the pod's init containers started, according to the pod's status. */
+  /** The last time that an init container other than a sidecar started, according to the pod's status. */
   readonly initStartedMs?: number | undefined;
 }
 
@@ -79,7 +79,8 @@ const OTHER_USES = new Set<string | undefined>(['Library', 'Interpreter', 'Scrip
 /**
  * Returns what is known about the file and the caller of an exec, from the user's input and the pod's violations. If a
  * violation comes from another use of the file, such as loading it as a library, only the file's state is taken from
- * that violation.
+ * that violation. But if a file is named like a library and has violations as a library and none as a program, the user
+ * is assumed to ask about loading it.
  */
 export function findKnownFile(exec: ExecQuery, path: string): KnownFile {
   const { caller, command } = exec;

@@ -30,7 +30,10 @@ export type PodProblem = EnforcementProblem | { readonly kind: 'startedUnchecked
 
 export interface ObservedPod {
   readonly createdMs: number;
-  /** The time at which the pod became ready or succeeded. It is undefined if the pod has done neither. */
+  /**
+   * The time at which the pod last became ready, or succeeded. It is undefined if the pod is not ready now and has not
+   * succeeded.
+   */
   readonly startedMs: number | undefined;
   readonly phase: string | undefined;
   readonly problem: PodProblem | undefined;
@@ -61,7 +64,8 @@ export interface WorkloadFamily extends WorkloadHistory, Pick<EvidenceSubject, '
   readonly naming: Naming;
   /**
    * The related workloads that use the same images. For a Job, these are other Jobs. For a Deployment that an operator
-   * such as Knative generates for each version, these are the other generated Deployments.
+   * such as Knative generates for each version, these are the other generated Deployments, including deleted ones whose
+   * violations were lost and whose images are unknown.
    */
   readonly relatives: readonly WorkloadHistory[];
 }
@@ -81,8 +85,9 @@ export interface Observation {
    */
   readonly pods: readonly ObservedPod[];
   /**
-   * The pods in `pods` that have been monitored for their whole life. They were created after the current rules began
-   * to apply, and after the last time that violations may have been missed (`gap`).
+   * The pods in `pods` that were created after the current rules began to apply, and after the last time that
+   * violations may have been missed (`gap`). Such a pod can still have a `problem`, for example because it started
+   * unchecked.
    */
   readonly newPods: readonly ObservedPod[];
   /**
@@ -152,8 +157,9 @@ function listPodsAndRuns({ pods, runs }: WorkloadHistory): ObservedPod[] {
 }
 
 /**
- * Returns the time at which a workload was created, because it cannot have been monitored before then. Returns 0 if
- * that time is unknown or should be ignored.
+ * Returns the time at which a workload was created, because it cannot have been monitored before then. For a Deployment
+ * that an operator generates for each version, and for a one-off workload without a running pod, the result is the
+ * earliest such time among the workload and its `relatives`. Returns 0 if the time is unknown or should be ignored.
  */
 function findCreation(
   family: WorkloadFamily,

@@ -11,7 +11,7 @@ import type { Naming } from '../../policy/exceptions/narrow-scope.ts';
 const LEAST_START_MS = 600_000;
 
 /**
- * The reasons why a workload will not become ready by itself, so that the user must decide whether to protect it.
+ * The reasons why a workload may not become ready by itself, so that the user must decide whether to protect it.
  * - `acknowledged`: all violations that would be denied were acknowledged instead of allowed.
  * - `intruder`: a violation looks like an attack.
  * - `noGrant`: the plugin cannot suggest an exception that allows just what the workload runs.
@@ -58,8 +58,8 @@ export interface StepFacts {
   readonly kind: string;
   readonly naming: Naming;
   /**
-   * Whether only acknowledged violations stand in the way of protect mode. That is so if the workload has acknowledged
-   * violations, and protect mode would deny none of its active violations.
+   * Whether the workload has acknowledged violations, and protect mode would deny none of its active violations.
+   * Protect mode may still deny an exec that is known only from the pod's spec, from learning or from another policy.
    */
   readonly isAcknowledged: boolean;
   /**

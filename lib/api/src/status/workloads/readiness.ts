@@ -52,8 +52,9 @@ export interface ProtectionChange extends RuleChange {
 
 export interface ObservedWorkload<Other extends KnownExec> extends WorkloadFamily, KnownExecs<Other> {
   /**
-   * Set if the policy may have been edited since its status was written. The workload then cannot be called ready for
-   * protect mode, because the status does not show yet whether that edit made the rules stricter.
+   * Set if the policy's status may be out of date, for example after an edit or while the controller is down. The
+   * workload then cannot be called ready for protect mode, because the status may not show yet that the rules have
+   * become stricter.
    */
   readonly statusProblem: EnforcementProblem | undefined;
 }
@@ -78,9 +79,9 @@ export interface Readiness<Other extends KnownExec = KnownExec> extends Denials<
 
 /**
  * Checks whether a workload is ready for protect mode. It is ready if all of these hold:
- * - Protect mode would deny none of its known execs.
- * - The policy's status is up to date.
- * - One of its pods started while the policy was monitoring it.
+ * - Protect mode would deny none of its known execs, apart from those that come from `kubectl exec`.
+ * - The policy's status is up to date, and none of the workload's running pods is in the state "not confirmed".
+ * - One of its pods started while the policy was monitoring it, and no violations can have been lost since then.
  * - It has been monitored for `leastObservedMs`.
  * Protect mode then allows what the workload runs at startup, and what it ran while it was monitored. Protect mode may
  * still deny a rarer task, a new argument, a program of a new image, or an exec that no agent saw.

@@ -3,7 +3,7 @@
 import type { StateOfPod } from './workload-state.ts';
 
 export interface Protection {
-  /** Whether every pod has the state `protected`. */
+  /** Whether every pod has the state `protected`, apart from the pods that {@link addPodProtection} skips. */
   readonly isProtected: boolean;
   /** The names of the policies that deny programs in at least one container of every pod. */
   readonly denyingPolicies: readonly string[];
@@ -11,8 +11,8 @@ export interface Protection {
 
 /**
  * Adds one more pod to the summary of which policies protect a workload. `others` is the summary of the pods so far. A
- * pod in the state "not confirmed" is skipped, because its node still enforces the rules that it last loaded. The
- * result is undefined as long as every pod has been skipped.
+ * pod in the state "not confirmed" is skipped, because its node still enforces the rules that it last loaded. A pod of
+ * Runtime Enforcer itself is skipped too. The result is undefined as long as every pod has been skipped.
  */
 export function addPodProtection(others: Protection | undefined, pod: StateOfPod): Protection | undefined {
   if (pod.state === 'unknown' || pod.state === 'exempt') return others;

@@ -69,10 +69,11 @@ export interface RunningWorkload extends WorkloadReference, ExplainedState {
 }
 
 /**
- * Returns a `Report` object (openreports.io) for each workload of a namespace that has pods or active violations.
- * Violations share one result in the Report if they have the same policy, container, executable and action. If a rule
- * on callers or arguments was violated, the caller must be the same too. Results contain no counts and no pod names, so
- * that a repeated violation does not change the Report and trigger another notification.
+ * Returns a `Report` object (openreports.io) for each workload of a namespace that has pods or active violations. The
+ * pods of Runtime Enforcer itself do not count. Violations share one result in the Report if they have the same policy,
+ * container, executable and action. If a rule on callers or arguments was violated, the caller must be the same too.
+ * Results contain no counts and no pod names, so that a repeated violation normally does not change the Report and
+ * trigger another notification.
  */
 export function toWorkloadReports(
   namespace: string,
@@ -183,9 +184,10 @@ function toViolationResults(identity: readonly string[], findings: readonly Find
 }
 
 /**
- * Returns the results of a Report that describe the workload's state, such as "without a policy". The state `unknown`
- * ("not confirmed") gets no result, because the kernel still enforces the rules that it last loaded. Also, every policy
- * edit or agent restart briefly causes that state, and each would otherwise rewrite many Reports.
+ * Returns the results of a Report that describe the workload's state, such as "without a policy", and one result for
+ * each policy in `unviolated`. A workload that is not enforceable gets only the result that says so. No result reports
+ * the state `unknown` ("not confirmed"), because the kernel still enforces the rules that it last loaded. Also, a
+ * policy edit or an agent restart briefly causes that state, and would otherwise rewrite many Reports.
  * @param unviolated the workload's policies that have no active violation by this workload
  */
 function toStateResults(

@@ -64,7 +64,8 @@ export interface StateOfPod extends ExplainedState {
   readonly policies: readonly PodPolicy[];
   /**
    * The mode of the pod's containers, or `mixed` if their modes differ. A container with several policies counts as
-   * `protect` if at least one policy is in protect mode. The field is undefined if no policy checks any container.
+   * `protect` if at least one policy is in protect mode. Trials, and containers that no other policy checks, are
+   * ignored. The field is undefined if no container is left.
    */
   readonly mode: PodPolicy['mode'] | undefined;
   /**
@@ -78,7 +79,7 @@ export interface StateOfPod extends ExplainedState {
 
 /**
  * Returns the state of a pod, which is the state of its least protected container. A pod is `protected` only if its
- * node has confirmed every policy.
+ * node has confirmed every policy that applies to the pod, apart from a trial.
  * @param named the policy that the pod's label names, if that policy exists
  */
 export function stateOfPod(
@@ -214,8 +215,8 @@ function allowsEverything({ executables }: EffectiveRules): boolean {
 }
 
 /**
- * Whether one of the patterns matches every name at every depth. A pattern has at most two wildcards, so only the two
- * patterns below can do that.
+ * Whether one of the patterns matches every name at every depth. The second pattern below misses the files that are
+ * directly in the root directory, but counts too.
  */
 function coversEveryDirectory(entries: readonly string[] = []): boolean {
   return entries.includes('/**') || entries.includes('/*/**');
