@@ -54,8 +54,9 @@ interface Setting {
 
 interface ListSetting extends Setting {
   /**
-   * The letter that precedes each of this list's entries in the kernel, such as `D` for `denied`. The kernel stores all
-   * lists in one map, and keeps them apart by this letter. The letter is also part of a policy's digest.
+   * The letter that precedes each of this list's entries in the kernel, such as `D` for `denied`. The kernel stores the
+   * entries of all lists in the same maps, and keeps them apart by this letter. The letter is also part of a policy's
+   * digest.
    */
   readonly mark: string;
 }
@@ -64,8 +65,8 @@ interface SwitchSetting extends Setting {
   readonly off: string;
   readonly on: string;
   /**
-   * The warning to show when the field gets its less strict value. It is part of a sentence, and says what may then
-   * run.
+   * The warning to show when the field gets its less strict value. It is part of a sentence, and says what is then
+   * possible.
    */
   readonly opens: string;
   /**
@@ -309,7 +310,7 @@ export function entriesOf(settings: Settings | undefined, name: ListName): reado
   return settings?.[name] ?? [];
 }
 
-/** Formats each entry of a list on one line, in the form that `policy set` accepts. */
+/** Formats each entry of a list on one line, for display. A shell command is put into quotation marks. */
 export function formatEntries(settings: Settings, name: AnyListName): readonly string[] {
   if (name === 'allowedCommands') return settings[name]?.map(formatCommand) ?? [];
   if (name === 'allowedShellCommands') return settings[name]?.map(formatShellCommand) ?? [];
@@ -401,8 +402,8 @@ export function hasNoSettings(settings: Settings): boolean {
 }
 
 /**
- * Removes `otherMountNamespaces: deny`. The API server writes that default into every exception and every container's
- * rules, so it must not override what they inherit.
+ * Removes `otherMountNamespaces: deny`. The API server writes that default into every `executables` object, including
+ * those of exceptions and containers, so the value must not override what they inherit.
  */
 export function withoutServerDefault(settings: Settings = {}): Settings {
   const { otherMountNamespaces, ...others } = settings;
@@ -430,8 +431,8 @@ export function hasConditions(settings: Settings | undefined): boolean {
 }
 
 /**
- * Returns the items of all lists in `executables`, in the form that the kernel stores. The kernel keeps commands in the
- * same map as paths, so `paths` also holds the encoded `allowedCommands`.
+ * Returns the items of all lists in `executables` except `allowedShellCommands`, in the form that the kernel stores.
+ * The kernel keeps commands in the same maps as paths, so `paths` also holds the encoded `allowedCommands`.
  */
 export function toListEntries(settings: Settings): { paths: ExecutablePath[]; patterns: PathPattern[] } {
   // Leave a path out of `allowed` if it is also in `allowedInScripts`. The kernel would otherwise allow it to any

@@ -80,7 +80,10 @@ export function formatShellCommand(text: string): string {
   return escapeInQuotes(JSON.stringify(text));
 }
 
-/** Formats a shell command for `policy set`: unchanged, or as a JSON string if it has an unprintable character. */
+/**
+ * Formats a shell command for `policy set`. The command normally stays unchanged. It becomes a JSON string if it has an
+ * unprintable character, or if {@link parseOperand} would mistake it for such a JSON string.
+ */
 export function toOperand(text: string): string {
   return escapeUnprintable(text) === text && parseOperand(text) === text ? text : formatShellCommand(text);
 }

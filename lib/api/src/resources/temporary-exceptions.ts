@@ -175,7 +175,10 @@ export function withStoredExceptions<Metadata extends StoredMetadata>(
   return result;
 }
 
-/** Returns the raw label and annotation for temporary exceptions, without validation. If one is missing, it is ''. */
+/**
+ * Returns the raw label and annotation for temporary exceptions, without validation. If only one of them is missing,
+ * its value is ''. If both are missing, the result is undefined.
+ */
 export function storedExceptionsOf({ labels, annotations }: StoredMetadata): StoredExceptions | undefined {
   const digest = labels?.[TEMPORARY_EXCEPTIONS_KEY];
   const text = annotations?.[TEMPORARY_EXCEPTIONS_KEY];

@@ -19,10 +19,16 @@ import {
 import { earlier, later, timestamp } from '../schema/timestamp.ts';
 import type { Writable } from '../base/writable.ts';
 
-/** The policy's mode at the time of the violation. */
+/**
+ * The mode that applied to the container at the time of the violation. For a program that the agent found already
+ * running, and for a file with `loadedAs: Script`, the value is always `monitor`.
+ */
 export type ViolationAction = (typeof VIOLATION_ACTIONS)[number];
 
-/** Why an exec was a violation. Adding the path to `allowed` helps only for `Unlisted` and `UnlistedContainer`. */
+/**
+ * Why an exec was a violation. Adding the path to `allowed` helps only for `Unlisted` and `UnlistedContainer`, and for
+ * `Changed` if the file is not a library and the rules do not deny drift.
+ */
 export type ViolationReason = (typeof VIOLATION_REASONS)[number];
 
 export const VIOLATION_ACTIONS = ['monitor', 'protect'] as const;
@@ -95,7 +101,8 @@ export function executableKey(violation: ViolationIdentity): string {
 
 /**
  * Returns how a violation's file was used, for example run as a program or loaded as a library. Each use is a separate
- * violation. The default is `Program`, because `loadedAs` is absent only if the policy checks nothing but execs.
+ * violation. The default is `Program`, because the kernel omits `loadedAs` for an exec if the policy does not compare
+ * files with the image.
  */
 export function fileUseOf({ loadedAs = 'Program' }: Pick<ExecFacts, 'loadedAs'>): FileUse {
   return loadedAs;
@@ -184,18 +191,24 @@ const facts = {
   foreignRoot: flag,
   ...FILE_FACT_FIELDS,
   origin: oneOf(EXEC_ORIGINS),
-  /** Who made the exec (see `ExecCaller`). It is absent if the kernel could not name the caller. */
+  /**
+   * Who made the exec (see `ExecCaller`). It is absent if the kernel could not name the caller, or if the agent left
+   * the caller out to save room.
+   */
   caller: text({ max: MAX_CALLER_CHARACTERS }),
   /**
-   * True if the policy trusts the caller's path, but the exec was a violation because the caller's own file was changed
-   * in the container. This happens only with `drift: Deny`.
+   * True if the violation has the reason `Caller`, and the caller's own file was changed in the container. Such a
+   * caller is not trusted, even if the policy trusts its path. The field is set only with `drift: Deny`.
    */
   callerChanged: flag,
   /**
    * The arguments, escaped like paths and with credentials redacted. Recorded only with `violationArguments: Record`.
    */
   arguments: list(text({ max: MAX_ARGUMENT_CHARACTERS }), { max: MAX_COMMAND_ARGUMENTS }),
-  /** True if `arguments` is incomplete, because there were more arguments or the last one was longer. */
+  /**
+   * True if `arguments` is incomplete, because there were more arguments or the last one was longer. It is also true if
+   * the agent left `arguments` out, because too many shell commands were recorded already.
+   */
   argumentsTruncated: flag,
 };
 const FACTS = Object.entries<Check<unknown>>(facts);

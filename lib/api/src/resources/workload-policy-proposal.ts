@@ -84,7 +84,9 @@ const observedCaller = object(
     caller: programText,
   },
   {
-    /** True if the exec was made by a descendant of a probe, a hook or `kubectl exec`. */
+    /**
+     * True if the exec started a probe, a hook or the command of `kubectl exec`, or was made by a descendant of one.
+     */
     outside: flag,
     /** The arguments of every exec that this caller made of the program. */
     commands: list<readonly string[]>(textCommand, { max: MAX_SAMPLED_COMMANDS }),
@@ -92,7 +94,8 @@ const observedCaller = object(
     textVaries: flag,
     /**
      * If the caller is an interpreter, the scripts that it was running when it made the exec. If it also made the exec
-     * outside any script, the list includes the caller's own path. The field is absent if no script was involved.
+     * outside any script, the list includes the caller's own path. The field is absent if no script was involved, or if
+     * the scripts exceed a size limit.
      */
     scripts: list(programText, { max: MAX_OBSERVED_SCRIPTS }),
   },
@@ -173,7 +176,10 @@ export const observation = withDefaults(
       foreignRoot: flag,
       /** Who started the program. Absent if it was only found running, or if an older agent reported it. */
       callers: list(observedCaller, { max: MAX_OBSERVED_CALLERS }),
-      /** For a shell or a wrapper, the commands with which it was started. Absent if an older agent reported it. */
+      /**
+       * For a shell or a wrapper, a sample of the commands with which the application started it. Absent if an older
+       * agent reported it.
+       */
       shellStarts: list(observedShellStart, { max: MAX_OBSERVED_SHELL_STARTS }),
       /**
        * The programs that kept running in the container. This field describes the whole container, so it is stored only

@@ -127,9 +127,9 @@ const lostEvidence = object(
     image: text({ max: 1024 }),
     container: text({ max: 253 }),
     /**
-     * Set if this item records no real loss, but a switch to stricter rules at `lostAt`. Monitoring before that time
-     * may have missed violations of the new rules. It has missed no shell command, because the new rules report no
-     * shell command that the old rules did not report.
+     * Set if this item records a switch to stricter rules at `lostAt`, and the new rules report no shell command that
+     * the old rules did not report. Monitoring before that time may have missed violations of the new rules, but has
+     * missed no shell command.
      */
     shellsUnaffected: flag,
   },
@@ -168,10 +168,11 @@ export const workloadPolicyStatus = withDefaults(
       successfulNodes: count,
       failedNodes: count,
       transitioningNodes: count,
-      /** The nodes that have a problem, by name. There are at most 20, and a last entry `...` means that more exist. */
+      /** The nodes that have a problem, by name. At most 19 are named, and a last entry `...` means that more exist. */
       nodesWithIssues: mapOf(nodeName, nodeIssue, { max: MAX_STATUS_NODES }),
       /**
-       * The nodes that are still loading the rules, sorted by name. A last entry `...` means that there are over 20.
+       * The nodes that have not confirmed the rules yet, and the nodes that cannot have an agent, sorted by name. At
+       * most 19 are named, and a last entry `...` means that more exist.
        */
       nodesTransitioning: list(transitioningNode, { max: MAX_STATUS_NODES }),
       /**
@@ -187,8 +188,8 @@ export const workloadPolicyStatus = withDefaults(
       /** The active violations, newest first. */
       violations: list(violationRecord, { max: MAX_VIOLATION_RECORDS, key: ({ id }) => String(id) }),
       /**
-       * Counts the violations that should raise an alert, but were dropped because the list `violations` was full. See
-       * status/violations/displaced-violations.ts.
+       * Counts the alerts that cannot fire, because their violations were dropped when the list `violations` was full.
+       * See status/violations/displaced-violations.ts.
        */
       displacedViolations: list(displacedViolations, { max: 2 }),
       /** For each workload, when a violation was last lost. See status/violations/lost-evidence.ts. */
@@ -207,7 +208,10 @@ export const workloadPolicyStatus = withDefaults(
 
 export const NO_STATUS: WorkloadPolicyStatus = DEFAULTS;
 
-/** Returns the reason for a node's state, or undefined if the status has only a message or an unknown reason. */
+/**
+ * Returns the reason for a node's state. If the status has no `reason`, the reason is derived from the messages that
+ * older controllers wrote. Returns undefined if the reason or the message is not known.
+ */
 export function reasonOf({ reason, message }: NodeIssue): NodeReason | undefined {
   if (reason === undefined) return RELEASED_REASONS.get(message);
   return NODE_REASONS.find((known) => known === reason);

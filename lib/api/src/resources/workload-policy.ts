@@ -78,7 +78,10 @@ const specFields = withDefaults(
       unlistedContainers: oneOf(UNLISTED_CONTAINERS),
       /** The rules of containers that `rulesByContainer` does not name. */
       defaultRules: containerRules,
-      /** Until this time (RFC 3339), a pod can choose monitor mode for itself with the label `…/mode: monitor`. */
+      /**
+       * Until this time (RFC 3339), a pod can choose monitor mode for itself with the label `…/mode: monitor`. The
+       * field has no effect in a policy with `binding.allPods`.
+       */
       allowPodMonitorUntil: timestamp,
       binding: policyBinding,
       /** The rules of each container as they are written. `rulesOf` and `mergedRules` apply `extendsDefault`. */

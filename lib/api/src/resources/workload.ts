@@ -90,7 +90,8 @@ const MIN_TRUNCATED_CHARACTERS = 57;
 const RANDOM_SUFFIX_CHARACTERS = 5;
 /**
  * A Deployment's pods are named `DEPLOYMENT-HASH-RANDOM`, and Kubernetes truncates long names. At least this many
- * characters of `-HASH-` must remain for the Deployment to be recognised.
+ * characters of `-HASH-` must remain for the Deployment's name to be recognised. Otherwise that name counts as
+ * truncated.
  */
 const MIN_HASH_CHARACTERS = 5;
 /**

@@ -51,7 +51,7 @@ export function fieldError(
   return { path: formatFieldPath(segments), segments: [...segments], ...text };
 }
 
-/** Formats an error on one line: `spec.mode: "blok" is not a mode; expected monitor or protect`. */
+/** Formats an error on one line: `spec.mode: "blok" is not known; expected one of monitor, protect`. */
 export function formatFieldError(error: FieldError): string {
   const place = error.path === '' ? '' : `${error.path}: `;
   const remedy = error.remedy === undefined ? '' : `; ${error.remedy}`;

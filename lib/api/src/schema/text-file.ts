@@ -1,4 +1,4 @@
-/** A position in a text file. Lines and columns start at 1, and columns count characters. */
+/** A position in a text file. Lines and columns start at 1, and columns count UTF-16 code units. */
 export interface Position {
   readonly line: number;
   readonly column: number;

@@ -245,7 +245,8 @@ export function mapOf<T>(
 }
 
 /**
- * Creates a validator for an object with known fields. Any other field is an error, so a misspelling is never ignored.
+ * Creates a validator for an object with known fields. Any other field is an error, so that a misspelling is noticed,
+ * unless the validator runs under {@link tolerant} or {@link preserving}.
  */
 export function object<R extends Fields, O extends Fields>(required: R, optional: O): Check<ObjectOf<R, O>> {
   const known = new Map<string, Check<unknown>>([...Object.entries(required), ...Object.entries(optional)]);

@@ -31,7 +31,7 @@ const SEPARATOR = /[,[{]|[-?:](?=\s)|\n[ \t]*(?=[#\n])/g;
  */
 const MAX_TOKENS = 1_500_000;
 const MAX_DOCUMENTS = 1000;
-/** Deepest nesting of a document; a policy needs seven levels. */
+/** The deepest nesting of a document. For comparison, a path in a policy's allow-list is at level seven. */
 const MAX_DEPTH = 32;
 /**
  * YAML aliases (`*name`) may expand a file by this many times its own size. That is enough for all 64 containers of a

@@ -1,7 +1,10 @@
 /** Matches strings that need no quotes in YAML 1.1 and 1.2, unless they also match {@link OTHER_MEANING}. */
 const PLAIN = /^[A-Za-z/_](?: ?[A-Za-z0-9/_.\\+@%=~-])*$/;
 const OTHER_MEANING = /^(?:null|true|false|yes|no|on|off|y|n)$/i;
-/** Matches the characters that `JSON.stringify` leaves unescaped, but that are invisible or invalid in YAML. */
+/**
+ * Matches the characters that `JSON.stringify` leaves unescaped but that are invalid in YAML, and some invisible ones.
+ * Other invisible characters, such as U+200B and U+202E, do not match.
+ */
 const UNPRINTABLE =
   /[\u007f-\u00a0\u2028\u2029\ufeff\ufffe\uffff]|(?=[\u{10000}-\u{10ffff}])[\p{Cf}\p{Co}]/gu;
 const INDENT = '  ';

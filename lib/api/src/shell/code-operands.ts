@@ -66,7 +66,8 @@ export type InterpretedCode =
   | { readonly kind: 'inline' };
 
 /**
- * Finds the script or inline code that an interpreter runs. Throws a {@link Refusal} if a placeholder could choose it.
+ * Finds the script or inline code that an interpreter runs. Throws a {@link Refusal} if a placeholder could choose that
+ * code, or if it is not clear which argument holds the code.
  */
 export function findInterpretedCode(name: string, operands: readonly Operand[]): InterpretedCode {
   const options = namesShell(name) ? SHELL_OPTIONS : OPTIONS_BY_NAME.find(([names]) => names.test(name))?.[1];
@@ -96,8 +97,8 @@ export function findInterpretedCode(name: string, operands: readonly Operand[]):
 }
 
 /**
- * Matches an awk program that may start a command: with `system`, or with a `|` before `getline` or after `print`. It
- * also matches `@`, with which gawk loads code.
+ * Matches an awk program that may start a command: one with `system`, with any `getline`, or with a `|` after `print`.
+ * It also matches `@`, with which gawk loads code.
  */
 const AWK_STARTS_COMMAND = /system|getline|@[a-z_]|print.*(?<!\|)\|(?!\|)/is;
 /**

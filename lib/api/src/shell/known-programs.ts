@@ -16,7 +16,8 @@ type KnownProgram =
   /** A shell. `isPosix` means that it has the syntax of `sh`, and that `/bin/sh` can be a link to it. */
   | { readonly kind: 'shell'; readonly isPosix: boolean }
   /**
-   * One binary that provides many tools, such as busybox. Each tool is a link, so the kernel reports the binary's path.
+   * One binary that provides many tools, such as busybox. If a tool is a symbolic link to the binary, the kernel
+   * reports the binary's path.
    */
   | { readonly kind: 'multiCall'; readonly hasShell: boolean }
   /** A program that sets up a process and then runs the command in its arguments, such as `env` or `timeout`. */
@@ -222,7 +223,7 @@ export function mayStartAsShell(startedAs: string): boolean {
 /** Looks up a program by its path or command name. The leading dash of a login shell, as in `-bash`, is ignored. */
 function lookUp(program: string): KnownProgram | undefined {
   const name = program.slice(program.lastIndexOf('/') + 1 || Number(program.startsWith('-')));
-  // The s6 suite has more than a hundred small programs that each start the next one, so match them by prefix.
+  // The s6 suite has many small programs that start another program, so match all of its programs by their prefix.
   return KNOWN_PROGRAMS.get(name) ?? (/^s6-[\w-]+$/.test(name) ? STARTER : undefined);
 }
 

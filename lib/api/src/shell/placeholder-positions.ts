@@ -59,8 +59,8 @@ const ACTIVE_CHARACTERS: Readonly<Record<Quoting, RegExp | undefined>> = {
 const PLAIN_SUBSTITUTION = /^(?:\$\([^()`\\#\n]+\)|`[^()`\\#\n"]+`)$/;
 const FILE_OPERATORS = new Set(['<', '>', '>>', '>|', '&>', '&>>']);
 /**
- * The special builtins of the shell. An assignment before one of them, as in `A={} :`, stays in effect afterwards, so a
- * later command could expand the placeholder's value.
+ * Some of the special builtins of the shell. An assignment before one of them, as in `A={} :`, stays in effect
+ * afterwards, so a later command could expand the placeholder's value.
  */
 const KEEPS_VARIABLES = new Set([':', 'break', 'continue', 'set', 'times']);
 /**

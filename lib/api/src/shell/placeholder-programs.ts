@@ -16,7 +16,10 @@ export interface CommandInputs {
   readonly followsPlaceholder: boolean;
   /** The most permissive kind of placeholder (see `REACH`) whose value can get to this command. */
   readonly reach: number;
-  /** Whether a variable, such as `PGPASSWORD`, only passes a credential to a program. Such a value is never run. */
+  /**
+   * Whether a variable, such as `PGPASSWORD`, only passes a credential to a program. The program is assumed not to run
+   * such a value.
+   */
   readonly isCredential: (name: string) => boolean;
 }
 
@@ -38,16 +41,16 @@ const PREPARING_BUILTINS = toSet('. export source unset');
  */
 const BUILTINS_WITHOUT_PLACEHOLDERS = toSet('exit pwd ulimit umask');
 /**
- * The operators of `test` that may take a placeholder, because their operand is only a file name or a string. Other
- * operators take a variable's name or an expression.
+ * The operators of `test` that may take a placeholder, because their operand is only a file name or a string. The
+ * comparisons `=` and `!=` are accepted too. Some other operators take a variable's name or an expression.
  */
 const TEST_OPERATORS = toSet('-b -c -d -e -f -h -L -n -p -r -s -S -w -x -z');
 /** Matches an option whose name says that its value is run, such as `--to-command` or `--compress-program`. */
 const COMMAND_OPTION =
   /^--?(?:\w+-)*(?:askpass|cmd|command|editor|eval|exec|execute|pager|f?plugin|program|rsh|script|shell|wrapper)(?:=|$)/;
 /**
- * Options of particular programs whose value is run as a command, such as `sort --compress-program`. The patterns match
- * only the first letters, because GNU tools accept any unique abbreviation of a long option.
+ * Options of particular programs whose value is run as a command, such as `sort --compress-program`. Some patterns
+ * match only the first letters, because GNU tools accept any unique abbreviation of a long option.
  */
 const COMMAND_OPTION_OF = new Map([
   ['find', /^-(?:execdir|ok|okdir)$/],

@@ -37,8 +37,8 @@ export type EntryReview =
        */
       readonly risks: readonly string[];
       /**
-       * True if this item of `allowedShellCommands` in effect allows any command, because a program runs the value of a
-       * `{}{}` or of a quoted `{}`.
+       * True if this item of `allowedShellCommands` may in effect allow any command, because a program can run the
+       * value of a `{}{}` or of a quoted `{}`.
        */
       readonly opensShell: boolean;
       /** The programs and scripts that can receive a placeholder's value, and whose behaviour is not known. */

@@ -174,8 +174,8 @@ export function findFormerProblem(facts: EnforcementFacts): EnforcementProblem |
 /**
  * Whether some node may still enforce this policy for all pods of the namespace, even if the current spec does not ask
  * for that. There are two such cases:
- * - The last edit has not reached all nodes, and may have removed `binding.allPods`. A policy that is written for one
- *   workload is assumed never to have had that field.
+ * - The last edit has not reached all nodes, and may have removed `binding.allPods`. A policy without `defaultRules` is
+ *   assumed never to have had that field if it is written for one workload, or if pods still use it.
  * - The policy's `binding` cannot be parsed.
  */
 export function mayHaveApplied(policy: WorkloadPolicy): boolean {

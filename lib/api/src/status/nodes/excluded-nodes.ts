@@ -2,7 +2,7 @@
 // agent. A user who has no permission to list nodes can learn about them only from the status.
 // Plugins up to 0.3.0 do not know about excluded nodes, and would show the pods on them as protected. To prevent that,
 // the status also lists these nodes in `nodesTransitioning`, as if they were still loading the policy. If that list
-// overflows, they are counted in `transitioningNodes` too. This does not affect the policy's phase.
+// overflows, `transitioningNodes` is raised to at least 20. This does not affect the policy's phase.
 
 import { describeExclusion, type ExclusionReason } from './agent-placement.ts';
 import { compareText } from '../../base/text-order.ts';
@@ -52,7 +52,8 @@ function repeatAsTransitioning(
 
 /**
  * Returns the number of nodes that have neither confirmed the policy nor failed to load it. `status.transitioningNodes`
- * can be higher, because it may also count nodes that cannot have an agent.
+ * can be higher, because that field is raised if the nodes that cannot have an agent do not fit into
+ * `nodesTransitioning`.
  */
 export function countTransitioning(status: WorkloadPolicyStatus): number {
   if (status.excludedNodes === undefined) return status.transitioningNodes;
@@ -81,8 +82,8 @@ export function omitsExcludedNodes(status: WorkloadPolicyStatus | undefined): bo
 }
 
 /**
- * Lists the nodes that failed to load the policy or have not confirmed it yet. If the status had no room for all nodes,
- * one item is named `MORE_NODES` and stands for the rest.
+ * Lists the nodes that failed to load the policy or have not confirmed it yet. If one of the status's two lists had no
+ * room for all nodes, an item named `MORE_NODES` stands for the rest of that list.
  */
 export function listLateNodes(status: WorkloadPolicyStatus) {
   const failed = Array.from(status.nodesWithIssues, ([nodeName, issue]) => ({ nodeName, ...issue }));

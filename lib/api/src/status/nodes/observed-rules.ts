@@ -1,8 +1,8 @@
 /**
  * Writes and reads `status.observedRules`, which holds digests of a policy's rules and of each of its exceptions. Many
  * workloads share one policy, and most edits only change an exception for one of them. The digests show that the other
- * workloads are not affected, so they do not become "not confirmed" while the edit reaches the nodes. A policy without
- * exceptions omits the field, because the controller of 0.2.0 discards a status with an unknown field.
+ * workloads are not affected, so they do not become "not confirmed" while the edit reaches the nodes. The field is
+ * omitted while no exceptions are involved, because the controller of 0.2.0 discards a status with an unknown field.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -24,7 +24,7 @@ const summaries = new WeakMap<WorkloadPolicySpec, Summary>();
 
 /**
  * Returns `status.observedRules`, which holds digests of a policy's rules and of each of its exceptions. Returns
- * undefined if the policy has no exceptions, or more than `MAX_OBSERVED_EXCEPTIONS`.
+ * undefined if neither `spec` nor `previous` has exceptions, or if either has more than `MAX_OBSERVED_EXCEPTIONS`.
  * @param previous the earlier spec that some nodes still enforce. Pass it only if it differs from `spec` in nothing but
  * its exceptions.
  */

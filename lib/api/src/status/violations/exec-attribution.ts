@@ -4,8 +4,8 @@
 import type { ViolationRecord } from '../../resources/violation.ts';
 
 /**
- * The most occurrences that a violation can have and still be attributed to a user's `kubectl exec`. A probe repeats
- * more often, and sooner or later coincides with somebody's `kubectl exec`.
+ * The most occurrences that a violation can have and still be attributed to a user's `kubectl exec` because of its
+ * `matchedUsers`. A probe repeats more often, and sooner or later coincides with somebody's `kubectl exec`.
  */
 const MAX_SESSION_OCCURRENCES = 3;
 /**

@@ -68,8 +68,8 @@ export function hasUntrackedLosses(status: WorkloadPolicyStatus): boolean {
 
 /**
  * Returns the item of `status.lostEvidence` which records that a violation was dropped. It normally names the
- * violation's workload. For a Job or a bare pod it names the image and the container instead, because the next Job or
- * pod has another name.
+ * violation's workload. For a Job or a bare pod whose image is known, it names the image and the container instead,
+ * because the next Job or pod has another name.
  */
 export function toLoss(record: ViolationFacts, lostAt: string): LostEvidence {
   const { kind, name } = workloadOrPodOf(record);
@@ -162,8 +162,8 @@ function findLostRecords(status: WorkloadPolicyStatus, { removed, spec }: Remova
 }
 
 /**
- * Returns a key for grouping the violations that describe the same exec in different pods of one workload. A rule that
- * allows one violation of such a group allows all of them.
+ * Returns a key for grouping the violations that describe the same exec in different pods of one workload. Jobs and
+ * other one-off pods count as one workload if they share an image.
  */
 function execKey(record: ViolationRecord): string {
   return JSON.stringify([

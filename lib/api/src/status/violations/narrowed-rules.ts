@@ -15,7 +15,8 @@ import { asLossOfShellCommands, isOfNamespace, mayHideShellCommands, toScopeKey 
  * makes the rules stricter, earlier execs that would now be violations were never reported. The same holds for execs
  * that a temporary exception allowed. These are recorded only when an edit removes the exception, because until then
  * the spec itself shows the exception.
- * @param before the spec before the edit, or undefined if that is unknown or invalid
+ * @param before the spec before the edit, or undefined if that is unknown or invalid. If it is undefined or did not
+ * apply to all pods, the result is one item for the whole namespace.
  * @param now the current time, in RFC 3339 format
  */
 export function* findLossesOfEdit(
@@ -57,7 +58,7 @@ function* withEndedGrants(
 
 /**
  * Whether the policy was edited after its status was written. The status then does not show which rules have been in
- * force since that time.
+ * force since that time. An edit that only adds temporary exceptions to a policy that had none is not noticed.
  */
 export function hasUnseenEdit({ metadata, spec }: WorkloadPolicy, status: WorkloadPolicyStatus): boolean {
   const { observedGeneration = 1, observedTemporaryExceptions: observed } = status;
@@ -67,8 +68,8 @@ export function hasUnseenEdit({ metadata, spec }: WorkloadPolicy, status: Worklo
 
 /**
  * Returns the items of `status.lostEvidence` which record that the rules of some containers became stricter. If `scope`
- * names both an image and a container, the result has two items. The item with both names applies only to Jobs and
- * other one-off pods, so a second item with only the image is needed for all other workloads.
+ * names an image and a container but no workload, the result has two items. The item with both names applies only to
+ * Jobs and other one-off pods, so a second item with only the image is needed for all other workloads.
  */
 export function toLosses(scope: NarrowedScope, lostAt: string): LostEvidence[] {
   const { workload, image, container, shellsUnaffected } = scope;

@@ -125,7 +125,10 @@ export function modeOf(
   return spec === undefined ? 'protect' : rulesForRecord(spec, record, lastMsOf(record)).mode;
 }
 
-/** Returns the severity that an alert would have if this were its only violation. */
+/**
+ * Returns the severity that an alert would have if this were its only violation. The real alert can differ, because
+ * this function takes the mode from the record's `action`, and does not know whether the policy is a trial.
+ */
 export function severityOf(record: ViolationFacts): AlertSeverity {
   return toSeverity(causeOfAlert(record, [record]), record.action);
 }
@@ -347,8 +350,8 @@ export function findAcknowledgementEffect(
 
 /**
  * Returns a key that is equal for the violations of a policy that share one alert. The exec's caller is part of the key
- * only if a rule on callers or arguments was violated. For other violations, one record counts all callers and names
- * only the latest, so the key would keep changing.
+ * only if a rule on callers or arguments was violated. For other violations, one record can count several callers and
+ * names only the latest, so the key would keep changing.
  */
 export function alertKey(record: ViolationRecord): string {
   return JSON.stringify([
