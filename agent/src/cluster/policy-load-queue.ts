@@ -10,7 +10,10 @@ import { createBackgroundPacer } from '../base/pacer.ts';
 import type { PolicyApplier } from '../node/policy-applier.ts';
 import { type ListedPolicy, toStoredPolicy } from './listed-policy.ts';
 
-/** The largest number of policies that are loaded at once. Each takes about 10 KiB of memory while it is loading. */
+/**
+ * How many policies the queue loads at once, which limits the memory that loading takes. A slow load stops counting,
+ * and `restore` bypasses the queue.
+ */
 const CONCURRENCY = 64;
 /**
  * A policy that takes longer than this to load no longer counts against {@link CONCURRENCY}, so it does not delay

@@ -25,7 +25,10 @@ export interface NriPodSandbox {
   pid: number;
 }
 
-/** A container as the runtime describes it. Tenants control all strings. */
+/**
+ * A container as the runtime describes it. Do not trust the fields that a tenant can set, such as its name, labels,
+ * annotations, arguments, environment and image.
+ */
 export interface NriContainer {
   id: string;
   podSandboxId: string;

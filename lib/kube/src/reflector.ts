@@ -44,7 +44,7 @@ export interface ReflectorTimings {
   readonly resyncMs: number;
 }
 
-/** The default timings. The backoff and the length of a watch are the same as in client-go. */
+/** The default timings, which are modelled on those of client-go. */
 export const REFLECTOR_TIMINGS: ReflectorTimings = {
   watchSeconds: 300,
   silenceMs: 150_000,

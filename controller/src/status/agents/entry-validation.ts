@@ -46,8 +46,8 @@ export function validateViolation(
   const pod = `${value.namespace}/${value.podName}`;
   const isEarlier = Date.parse(value.lastObservedTimestamp) < policyCreatedAt - CLOCK_SKEW_MS;
   // A violation that is older than the policy normally belongs to a deleted policy with the same name, so it is
-  // rejected. It is not rejected if its pod was created after this policy. That pod never ran under the deleted policy,
-  // so the early timestamp only means that the node's clock is behind.
+  // rejected. If the pod is newer than the policy, assume instead that the node's clock is behind. Pods are found by
+  // name, so the violation of an earlier pod with the same name passes too, as can happen in a StatefulSet.
   if (isEarlier && (pods.createdAt(pod) ?? 0) < policyCreatedAt) return 'UnknownObject';
   const answer = pods.wasOn(pod, nodeName, value.lastObservedTimestamp, mayBeImplicit ? undefined : policy);
   if (answer === 'yes') return 'accepted';

@@ -63,7 +63,8 @@ export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question
    */
   readonly hint: string | undefined;
   /**
-   * The suggested rule, if the application started a shell. Shell commands that differ only in values share one rule.
+   * The suggested rule for a shell that the policy denies because of its caller, or the reason why no rule is
+   * suggested. Check its `kind` first, because its `text` can be an injected command.
    */
   readonly entry: SuggestedEntry | undefined;
   readonly options: readonly Option[];
