@@ -151,13 +151,26 @@ describe('an agent', () => {
     expect(cluster.status().nodesWithIssues.get('n1')?.code).toBe('Missing');
   });
 
-  it('that is overridden fails a monitored policy with one protected container', async () => {
-    await start({ mode: 'monitor', rulesByContainer: { app: { mode: 'protect' } } });
+  it.each([
+    ['one protected container', { rulesByContainer: { app: { mode: 'protect' } } }],
+    ['an exception for protect mode', { exceptions: [{ container: 'app', mode: 'protect' }] }],
+  ])('that is overridden fails a monitored policy with %s', async (_, changes) => {
+    await start({ mode: 'monitor', ...changes });
     cluster.agent('n1').setNode({ override: 'monitor' });
     await reconcile();
     expect(cluster.status().nodesWithIssues.get('n1')?.message).toContain(
       'set to monitor with agent override',
     );
+    expect(await stateOfWorkload()).not.toContain('protected');
+  });
+
+  it('that is too old for an exception confirms nothing, even if a newer agent reports the same rules', async () => {
+    await start({ exceptions: [{ workload: { kind: 'Rollout', name: 'web' }, mode: 'monitor' }] });
+    const older = cluster.putAgent('n2');
+    older.setNode({ features: ['roles'] });
+    older.setPolicy('shop/web', { digest });
+    await reconcile();
+    expect(cluster.status().nodesTransitioning).toMatchObject([{ nodeName: 'n2', reason: 'AgentTooOld' }]);
   });
 });
 

@@ -5,6 +5,7 @@
 // default. A node must confirm those as well as the rules.
 
 import type { ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
+import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 import { digestWithRoles, type ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
 import type { StatusInput } from '@runtime-enforcer/api/status/merge-status';
 import {
@@ -78,10 +79,12 @@ export function stateOnNodes(
 
   let readyNodes = 0;
   // Nearly all nodes report the same state for a policy, and share one object for it. Once that object has been found
-  // `Ready` on one node, the other nodes that share it are only counted, and not checked again.
+  // `Ready` on one node, the other nodes that share it are only counted, and not checked again. An old agent is
+  // always checked, because it may report the same state without being able to apply the whole policy.
   let readyState: PolicyFacts | undefined;
   for (const { nodeName, agent } of healthy) {
-    const state = confirmsRoles(agent.node) ? stateOn(agent.policies) : undefined;
+    const isOld = !confirmsRoles(agent.node) || judge.lacksOwners(agent.node);
+    const state = isOld ? undefined : stateOn(agent.policies);
     if (state === undefined || state !== readyState) {
       const verdict = judge.verdictOn(nodeName, agent);
       if (verdict.code !== 'Ready') {
@@ -163,7 +166,7 @@ class NodeChecker {
    * namespace's default or applies to all pods.
    */
   readonly #wantedWithoutRoles: WantedPolicy;
-  /** Whether the policy, or any of its rules for containers, is in protect mode. */
+  /** Whether the policy, the rules of one of its containers, or one of its exceptions sets protect mode. */
   readonly #denies: boolean;
   /** Whether an exception names a kind of workload that an agent can recognize only by reading the owners of a pod. */
   readonly #needsOwners: boolean;
@@ -180,9 +183,7 @@ class NodeChecker {
     this.#stateOn = context.policyReports.of(key);
     this.#roles = roles;
     this.#storedStatus = storedStatus;
-    this.#denies = [spec, spec.defaultRules, ...spec.rulesByContainer.values()].some(
-      (each) => each?.mode === 'protect',
-    );
+    this.#denies = hasProtectMode(spec);
     this.#wantedWithoutRoles = { mode: spec.mode, digest: known.digest, denies: this.#denies, isNew };
     this.#wanted = {
       ...this.#wantedWithoutRoles,
@@ -208,8 +209,7 @@ class NodeChecker {
         : ({ kind: 'reported', node, policy } as const);
     if (confirmsRoles(node) || policy?.digest === '') {
       const verdict = decideState(this.#wanted, facts);
-      const lacksOwners = this.#needsOwners && node.features?.includes(OWNERS_FEATURE) !== true;
-      return lacksOwners && verdict.code === 'Ready' ? OWNERS_UNKNOWN : verdict;
+      return this.lacksOwners(node) && verdict.code === 'Ready' ? OWNERS_UNKNOWN : verdict;
     }
     const verdict = decideState(this.#wantedWithoutRoles, facts);
     this.#rolesChangedMs ??= findRolesChange(this.#storedStatus(), this.#roles);
@@ -218,6 +218,11 @@ class NodeChecker {
     // follows the change. The node is then shown as not confirmed.
     const isBehind = Date.parse(node.startedAt) < this.#rolesChangedMs;
     return isBehind && verdict.code !== 'Failed' ? ROLES_UNCONFIRMED : verdict;
+  }
+
+  /** Whether the node's agent is too old to recognize a workload that one of the policy's exceptions names. */
+  lacksOwners(node: NodeState | undefined): boolean {
+    return this.#needsOwners && node?.features?.includes(OWNERS_FEATURE) !== true;
   }
 
   #isNotEnforcing({ attached, override }: NodeState): boolean {

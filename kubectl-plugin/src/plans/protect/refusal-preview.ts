@@ -1,5 +1,6 @@
 // Warns of pods that will not start in protect mode because no agent can check them, such as pods under gVisor.
 import { isProductPod, isStaticPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 import { CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -35,11 +36,7 @@ export async function previewRefusals(
   allTargets: readonly PreviewTarget[],
   productNamespaces: ReadonlySet<string> | undefined,
 ): Promise<Warning[]> {
-  const targets = allTargets.filter(({ policy: { spec } }) =>
-    [spec, spec.defaultRules, ...spec.rulesByContainer.values(), ...(spec.exceptions ?? [])].some(
-      (each) => each?.mode === 'protect',
-    ),
-  );
+  const targets = allTargets.filter(({ policy }) => hasProtectMode(policy.spec));
   if (targets.length === 0) return [];
   const findCause = await readCauses(client, targets);
   const warnings: Warning[] = [];

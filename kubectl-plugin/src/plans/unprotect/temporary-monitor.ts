@@ -1,6 +1,7 @@
 // Builds the plan of `unprotect --for`, which switches a workload or a namespace to monitor mode for a limited time.
 import { isDeepStrictEqual } from 'node:util';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
   containsScope,
@@ -37,7 +38,6 @@ import { namespacedExceptions, toTemporaryChange } from '../../rules/policy-exce
 import { awaitEdit } from '../exception-waits.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { saying, toWarnings, type Plan, type Wait, type Write, SKIPPED, reporting } from '../plan.ts';
-import { isDenying } from './unprotection.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
 import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
@@ -117,7 +117,7 @@ export function planTemporaryMonitor(
     const opening = toOpening(request, now, current);
     for (const policy of enforced) {
       const openings = openingsOf(policy);
-      const mayDeny = !isReadable(policy) || isDenying(policy);
+      const mayDeny = !isReadable(policy) || hasProtectMode(policy.spec);
       const isAffected = isClosing ? openings.some((each) => isSameScope(each, place)) : mayDeny;
       if (!isReadable(policy) && isClosing) notes.push(describeUnseen(policy));
       if (isAffected) parts.push(new PolicyOpening(connection, policy, { ...place, ...opening }));

@@ -1,8 +1,7 @@
 // Builds the plans of `unprotect namespace`. Also builds the notes about policies that still deny afterwards, which
 // `unprotect` prints for workloads and for the cluster too.
 import { isImplicit, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { findOldest } from '@runtime-enforcer/api/policy/binding';
-import { allRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
+import { findOldest, hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -177,7 +176,7 @@ export async function planNamespaceMonitoring(
  * be enough.
  */
 export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly string[] {
-  const denying = [...new Set(policies)].filter(isDenying);
+  const denying = [...new Set(policies)].filter(({ spec }) => hasProtectMode(spec));
   const groups = Map.groupBy(denying, (policy) => {
     const manager = managerOf(policy);
     if (manager !== undefined) return clusterScope(manager);
@@ -193,12 +192,6 @@ export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly st
     if (scope !== 'workloads') return `A cluster policy still denies execs in ${where}. ${stop(scope)}`;
     return `Policies of workloads still deny execs in ${where}. ${stop(`workloads ${names.length === 1 ? `-n ${names.join('')}` : '-A'}`)}`;
   });
-}
-
-export function isDenying({ spec }: WorkloadPolicy): boolean {
-  return [spec, ...allRules(spec).values(), ...(spec.exceptions ?? [])].some(
-    ({ mode }) => mode === 'protect',
-  );
 }
 
 function bindingOf(policy: KubeObject) {

@@ -96,6 +96,12 @@ export function isRestricted(
   return rulesOf(spec, container) !== undefined || spec.unlistedContainers === 'deny';
 }
 
+/** Whether the policy, the rules of one of its containers, or one of its exceptions sets protect mode. */
+export function hasProtectMode(spec: WorkloadPolicySpec): boolean {
+  const parts = [spec, spec.defaultRules, ...spec.rulesByContainer.values(), ...(spec.exceptions ?? [])];
+  return parts.some((each) => each?.mode === 'protect');
+}
+
 interface DefaultCandidate {
   readonly metadata: { readonly name: string; readonly creationTimestamp?: unknown };
   readonly spec: Pick<WorkloadPolicySpec, 'binding'>;

@@ -44,7 +44,7 @@ export interface WantedPolicy {
   readonly digest: string;
   /** The digest of the policy's previous version. It is set only if the last edit changed nothing but exceptions. */
   readonly previousDigest?: string | undefined;
-  /** Whether the policy, or one of its containers, is in protect mode. The modes of exceptions are not considered. */
+  /** Whether the policy, the rules of one of its containers, or one of its exceptions sets protect mode. */
   readonly denies: boolean;
   /** Whether this version of the policy is so recent that nodes may not have received it yet. */
   readonly isNew: boolean;
