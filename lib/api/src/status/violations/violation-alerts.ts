@@ -127,7 +127,9 @@ export function modeOf(
 
 /**
  * Returns the severity that an alert would have if this were its only violation. The real alert can differ, because
- * this function takes the mode from the record's `action`, and does not know whether the policy is a trial.
+ * this function takes the mode from the record's `action`, and does not know whether the policy is a trial. So a
+ * program of the image that was found running under protect mode is only a warning here. A program that the container
+ * may have written is critical in either mode.
  */
 export function severityOf(record: ViolationFacts): AlertSeverity {
   return toSeverity(causeOfAlert(record, [record]), record.action);

@@ -105,7 +105,10 @@ function toRanked<T>(item: T, candidate: Candidate, nowMs: number): Ranked<T> {
   // Treat all violations without a workload name as if they came from one workload, because their pods may all be
   // replicas of the same workload.
   const workload = `${namespace}${violation.workloadName ? workloadKey(violation) : '[]'}`;
-  const kind = `${workload}${JSON.stringify([violation.containerName, cause, isCritical, isRecent])}`;
+  // A program that the container wrote, and that was found running, may still run. Such programs get their own share of
+  // the room, because later denials in the same container would otherwise remove the record that `doctor` warns of.
+  const mayStillRun = cause === 'droppedProgram' && violation.origin === 'snapshot';
+  const kind = workload + JSON.stringify([violation.containerName, cause, isCritical, isRecent, mayStillRun]);
   const executable = executableKey(violation);
   const program = `${kind}${executable}`;
   const shape = command === undefined ? program : `${program}${structureOf(command).shape}`;

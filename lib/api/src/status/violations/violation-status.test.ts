@@ -148,6 +148,11 @@ describe('boundedRecords', () => {
     ['the denials of its own workload', miner, (n) => ({ ...web, ...program(n) })],
     ['the dropped programs of its own workload', injection, (n) => ({ ...miner, ...program(n) })],
     [
+      'the denied downloads of a container in which it was found running',
+      { ...miner, action: 'monitor', origin: 'snapshot' },
+      (n) => ({ ...miner, ...program(n) }),
+    ],
+    [
       'the honest texts of its own shell',
       injection,
       (n) => ({ ...injection, arguments: ['sh', '-c', `ls /${n}`] }),
