@@ -110,7 +110,7 @@ describe('explain', () => {
     ['explain web-0 /usr/bin/ls', 0, '/usr/bin/ls is allowed.'],
     ['explain web-0 /usr/bin/ps', 3, 'Denied: /usr/bin/ps does not start'],
     ['explain pod/web-0 /usr/bin/ps -c side', 0, '/usr/bin/ps is not restricted.'],
-    ['explain free /usr/bin/ps -o wide', 0, 'nothing is checked, and what starts is learned'],
+    ['explain free /usr/bin/ps -o wide', 0, 'no: nothing is checked in this container'],
   ])('%s', async (args, expected, text) => {
     const { code, stdout } = await shell.plugin(args);
     expect(stdout).toContain(text);

@@ -98,7 +98,7 @@ describe.each([false, true])('a promoted policy, with conditions: %s', (restrict
     );
     const { denials, rules } = promoteChain({ ...S6, files: { loads } }, restricts);
     expect(rules?.allowedLibraries).toHaveLength(MAX_OBSERVED_LOADS);
-    expect(denials).toEqual([expect.stringContaining('loads more of them than learning can record')]);
+    expect(denials).toEqual([expect.stringContaining('Either the container loads too many libraries')]);
   });
 
   it("is that of earlier releases for an earlier agent's proposal, and says what that means", () => {

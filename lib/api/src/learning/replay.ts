@@ -152,7 +152,7 @@ function reviewAdditions(
   const { fromStart = false, incomplete = false } = loadsOf(observations);
   if (incomplete && isEnabled(rules, 'libraries')) {
     const text =
-      'some libraries from outside the image, because the container loads more of them than learning can record';
+      'some libraries from outside the image, because learning could not record all of them. Either the container loads too many libraries, or no rule can list the path of one of them';
     findings.add('denials', name, text);
   }
   for (const addition of describeAdditions(learnedRules, rules ?? {})) {

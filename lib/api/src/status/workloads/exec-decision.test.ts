@@ -130,6 +130,13 @@ describe('the policies', () => {
     ]);
   });
 
+  it('does not call an exec unrestricted if the named policy is missing and another policy checks it', () => {
+    const all = policy({ binding: { allPods: true } }, {}, 'all');
+    expect(describeAnswer(judge({ policies: [all] }))).toBe(
+      'Runs: /usr/bin/ls is not checked by the policy that the pod names, because that policy does not exist.',
+    );
+  });
+
   it('names allPods as the reason why the label for monitor mode does not apply', () => {
     const all = policy({ binding: { allPods: true } });
     const { steps } = judge({ policy: all, labels: new Map([[MODE_LABEL, 'monitor']]) });

@@ -47,7 +47,8 @@ export interface ExecDecision {
    * - `unrestricted`: no policy checks it.
    * - `denied`, `reported`: it is a violation, which is denied or only reported.
    * - `unenforced`: it would be a violation, but the node does not check the container.
-   * - `unbound`: the policy that the pod names does not exist, so a new container does not start.
+   * - `unbound`: the policy that the pod names does not exist, so a new container does not start. In a running
+   *   container, other policies may still check the exec, but none of them treats it as a violation.
    */
   readonly outcome: 'allowed' | 'unrestricted' | 'denied' | 'reported' | 'unenforced' | 'unbound';
   /** The path that was compared with the rules, after following the known symbolic links. */
@@ -203,7 +204,7 @@ function findSameName(known: KnownFile, link: Link, objections: readonly Objecti
 const OUTCOME_WORDS = {
   allowed: 'is allowed',
   unrestricted: 'is not restricted',
-  unbound: 'is not restricted, because the policy that the pod names does not exist',
+  unbound: 'is not checked by the policy that the pod names, because that policy does not exist',
   denied: 'does not start, and is reported as a violation',
   reported: 'is only reported as a violation',
   unenforced: 'is not checked',

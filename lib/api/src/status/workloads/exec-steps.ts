@@ -109,7 +109,7 @@ function* bindingSteps(exec: ExecQuery, selection: PolicySelection): Generator<E
   const binding = readPolicyBinding(exec.labels);
   const hasNoPolicy = selection.applied.length === 0;
   if (binding.kind === 'unlabelled')
-    yield { question, answer: hasNoPolicy ? 'no: nothing is checked, and what starts is learned' : 'no' };
+    yield { question, answer: hasNoPolicy ? 'no: nothing is checked in this container' : 'no' };
   if (binding.kind === 'empty')
     yield { question, answer: hasNoPolicy ? 'the label is empty: nothing is checked' : 'no' };
   if (binding.kind === 'invalid')
