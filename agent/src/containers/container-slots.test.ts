@@ -240,6 +240,16 @@ describe('container slots', () => {
       expect(after).toEqual(expect.arrayContaining([...before]));
     });
 
+    it('keep the volumes of their init containers in maps of another capacity', async () => {
+      slots.bind(content);
+      const volumes = new Uint8Array(maps.initVolumes.valueSize).fill(7);
+      for (const namespace of [9_001, 8_888]) maps.initVolumes.update(u32(namespace), volumes);
+      const next = createMemoryMaps({ capacity: 2_048 });
+      await carryOverBindings(maps, next);
+      expect(next.initVolumes.holds(u32(9_001), volumes)).toBe(true);
+      expect(next.initVolumes.lookup(u32(8_888))).toBeUndefined();
+    });
+
     it('are repaired if it was killed between two writes', async () => {
       const first = slots.bind(content);
       const second = slots.bind({ ...content, policyId: 6 });

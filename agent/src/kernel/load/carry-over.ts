@@ -7,6 +7,7 @@ import {
   CONTAINER_EXTENSION_LAYOUT,
   CONTAINER_LAYOUT,
   ContainerFlag,
+  INIT_VOLUMES_LAYOUT,
   POLICIES_PER_CONTAINER,
   LIST_ID_BYTES,
   SETTINGS_LAYOUT,
@@ -22,7 +23,12 @@ export type BindingMaps = Pick<
   KernelMaps,
   'settings' | 'cgroups' | 'mountNamespaces' | 'containers' | 'containerCounters' | 'policies' | 'allowed'
 > &
-  Partial<Pick<KernelMaps, 'containerExtensions' | 'monitorWindows' | 'patternHints' | 'shellTables'>>;
+  Partial<
+    Pick<
+      KernelMaps,
+      'containerExtensions' | 'initVolumes' | 'monitorWindows' | 'patternHints' | 'shellTables'
+    >
+  >;
 
 export interface CarriedOver {
   /** The number of containers whose policies were copied into the new maps. */
@@ -75,6 +81,9 @@ export async function openPinnedBindings(
         policies: openSized('policies', U32_BYTES, 8),
         ...(names.includes('container_extensions') && {
           containerExtensions: openSized('container_extensions', U32_BYTES, CONTAINER_EXTENSION_LAYOUT.size),
+        }),
+        ...(names.includes('init_volumes') && {
+          initVolumes: openSized('init_volumes', U32_BYTES, INIT_VOLUMES_LAYOUT.size),
         }),
         ...(names.includes('monitor_windows') && {
           monitorWindows: openSized('monitor_windows', U32_BYTES, 8),
@@ -152,12 +161,14 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
     to.containerCounters.update(u32(slot), resized(countersBySlot.get(slot), to.containerCounters));
   }
   const slots = new Set(fitting.flat().map(({ slot }) => slot));
-  for (const [entries, map] of [
-    [namespaces, to.mountNamespaces],
-    [cgroups, to.cgroups],
-  ] as const) {
-    for (const [key, slot] of pairsOf(entries)) if (slots.has(readU32(slot))) map.update(key, slot);
+  for (const [key, slot] of pairsOf(namespaces)) {
+    if (!slots.has(readU32(slot))) continue;
+    to.mountNamespaces.update(key, slot);
+    // Without its entry in `init_volumes`, a container could no longer run the files that `initFiles: Allow` allows.
+    const volumes = from.initVolumes?.lookup(key);
+    if (volumes !== undefined) to.initVolumes?.update(key, resized(volumes, to.initVolumes));
   }
+  for (const [key, slot] of pairsOf(cgroups)) if (slots.has(readU32(slot))) to.cgroups.update(key, slot);
   // Copy the map `pattern_hints` unchanged. It refers only to allow-list IDs, and those are the same in the new maps.
   // Only the policy IDs were renumbered above.
   const hints = from.patternHints?.lookup(u32(0));
