@@ -874,6 +874,7 @@ describe('the proposal writer', () => {
     await start();
     learner.events([learned(container('web-1'), '/bin/a')]);
     await until('what waits to be given up', () => counter('learned_paths_lost') > 0);
+    expect([learner.state().pending, counter('learned_paths_lost')]).toEqual([0, 1]);
   });
 
   it('drops and counts the paths of a deleted workload', async () => {
@@ -882,6 +883,29 @@ describe('the proposal writer', () => {
     await start();
     learner.events([learned(container('web-1'), '/bin/a')]);
     await until('what waits to be given up', () => counter('learned_paths_lost') === 1);
+    expect(learner.state().pending).toBe(0);
+  });
+
+  it('keeps the paths of a new workload when it drops those of a deleted one of the same name', async () => {
+    putDeployment(cluster);
+    await start();
+    cluster.fault = (line) => (line.startsWith('POST') ? { code: 500 } : undefined);
+    const old = container('web-1');
+    learner.events([learned(old, '/bin/old')]);
+    await until('a failed write', () => counter('proposal_failures') > 0);
+    cluster.remove('/apis/apps/v1/namespaces/shop/deployments/web');
+    cluster.remove('/apis/apps/v1/namespaces/shop/replicasets/web-5d59d67564');
+    putDeployment(cluster, { pods: ['web-2'] });
+    learner.events([learned(container('web-2'), '/bin/new')]);
+    await until('the lookup', () => cluster.requests.some((line) => line.includes('/pods/web-2')));
+    const failures = counter('proposal_failures');
+    await until('further writes', () => counter('proposal_failures') > failures + 2);
+    // The deleted workload's container is the last to run a program, so the next writes name that workload.
+    learner.events([learned(old, '/bin/last')]);
+    cluster.fault = (line) =>
+      line.startsWith('POST') && counter('learned_paths_lost') === 0 ? { code: 410 } : undefined;
+    await drained();
+    expect(allowed()).toEqual(['/bin/new']);
   });
 
   it('writes a proposal at most once per interval', async () => {

@@ -171,6 +171,14 @@ class ClusterOutput implements LearningOutput {
         isPromoted(namespace, name) || this.#markedProposals.get(`${namespace}/${name}`) === true,
       onChange: (key) => this.#enqueue(this.#tracks.ofProposal(key)),
       onDeleted: (key, readAtMs) => this.#onProposalDeleted(key, readAtMs),
+      onDropped: (key, workloadUid) => {
+        // A new workload of the same name has the same proposal, and its containers must keep their paths.
+        for (const track of this.#tracks.ofProposal(key)) {
+          const identity = this.#pods.lookUp(track, 'normal');
+          if (identity?.kind === 'workload' && identity.workload.uid === workloadUid)
+            this.#tracks.clear(track);
+        }
+      },
     });
     this.#queue = createWorkQueue({
       process: () => this.#reconcileSlice(),

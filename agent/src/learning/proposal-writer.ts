@@ -133,6 +133,11 @@ interface ProposalWriterOptions {
    * which the proposal was last seen.
    */
   readonly onDeleted: (key: string, readAtMs: number) => void;
+  /**
+   * Called before `onChange` when the writer gives up, because the workload or its namespace is deleted. The caller
+   * must forget that workload's buffered paths. If it offered them again, the writes would be retried for ever.
+   */
+  readonly onDropped: (key: string, workloadUid: string) => void;
   readonly log: Logger;
   readonly counters: AgentCounters;
   readonly timings?: Partial<WriterTimings>;
@@ -304,6 +309,7 @@ export class ProposalWriter {
     this.#counters.add('learned_paths_lost', proposal.pending.size);
     this.#log.warn({ proposal: key, paths: proposal.pending.size, why }, 'dropped learned paths');
     proposal.pending.clear();
+    this.#options.onDropped(key, proposal.workload.uid);
     this.#options.onChange(key);
   }
 
@@ -395,6 +401,7 @@ export class ProposalWriter {
     if (known !== undefined) {
       if (known.workload.uid !== workload.uid) {
         known.workload = workload;
+        known.ownerMissingCount = 0;
         known.listed = undefined;
         known.refused.clear();
       }

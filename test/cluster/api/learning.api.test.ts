@@ -256,6 +256,7 @@ describe('many agents', () => {
         isStopped: () => false,
         onChange: () => settled.resolve(undefined),
         onDeleted: () => undefined,
+        onDropped: () => undefined,
         log: { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined },
         counters: { add: (name) => void (written += name === 'proposal_writes' ? 1 : 0), value: () => 0 },
         timings: { ...FAST, debounceMs: 1 },
