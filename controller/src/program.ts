@@ -101,7 +101,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
   stops.push(async () => await controller.stop());
   controller.start();
   void controller.synced.then(() => (readiness.policies = true));
-  await serveMetrics(startup, metrics, certificates);
+  await serveMetrics(startup, metrics);
   const server = await serveWebhooks(startup, controller, certificates);
   readiness.webhooks = true;
 
@@ -178,11 +178,7 @@ async function openCollector({ options, log, stops }: Startup): Promise<Collecto
   return collector;
 }
 
-async function serveMetrics(
-  startup: Startup,
-  { registry }: ControllerMetrics,
-  webhookCertificates: CertificateStore,
-): Promise<void> {
+async function serveMetrics(startup: Startup, { registry }: ControllerMetrics): Promise<void> {
   const { options, client, log, stops } = startup;
   const { address, secure, certificates: location } = options.metrics;
   if (address === undefined) return;
@@ -191,9 +187,8 @@ async function serveMetrics(
     metrics: { text: async () => await registry.metrics(), contentType: registry.contentType },
   };
   if (secure) {
-    const isShared = location === options.webhook.certificates;
     settings.authorize = createMetricsAccess(client);
-    settings.certificates = isShared ? webhookCertificates : await openCertificates(startup, location);
+    settings.certificates = await openCertificates(startup, location);
     settings.onRefused = (err) => log.error({ err }, 'the certificate of the metrics server is invalid');
   }
   const endpoint = createMetricsEndpoint(settings);
