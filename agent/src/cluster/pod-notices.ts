@@ -127,7 +127,11 @@ export function createPodNotices(parts: {
   const renewAt = new Map<string, number>();
   const noteNotEnforceable = (container: BoundContainer): void => {
     renewAt.set(container.containerId, performance.now() + RENEW_AFTER_MS);
-    noteRunning(container, CONTAINER_EVENT.notEnforceable, `runs unchecked: ${container.problem ?? ''}`);
+    noteRunning(
+      container,
+      CONTAINER_EVENT.notEnforceable,
+      `has a policy that is not enforced: ${container.problem ?? ''}`,
+    );
   };
 
   return {
@@ -189,7 +193,7 @@ export function createPodNotices(parts: {
     },
     waiting(container, problem) {
       if (takeToken(container))
-        noteRunning(container, CONTAINER_EVENT.unchecked, `runs unchecked: ${problem}`);
+        noteRunning(container, CONTAINER_EVENT.unchecked, `has a policy that is not enforced: ${problem}`);
     },
     violation(violation) {
       const budget = violation.action === 'protect' ? hasBudget : hasMonitorBudget;

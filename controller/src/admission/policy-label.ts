@@ -88,7 +88,7 @@ export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
     return {
       allowed: true,
       warnings: [
-        `${unknown(namespace, policy)}; containers of this ${kind} will not start until the policy is created`,
+        `${unknown(namespace, policy)}; by default, containers of this ${kind} will not start until the policy is created`,
       ],
       auditAnnotations: { [AUDIT_KEY]: `${namespace}/${policy}` },
     };
@@ -103,7 +103,7 @@ function unknownPolicyOfPod(
   const what = unknown(namespace, policy);
   const auditAnnotations = { [AUDIT_KEY]: `${namespace}/${policy}` };
   if (action === 'warn') {
-    const warnings = [`${what}; the pod's containers will not start until the policy is created`];
+    const warnings = [`${what}; by default, the pod's containers will not start until the policy is created`];
     return { allowed: true, warnings, auditAnnotations };
   }
   const message = `${what}; create the policy first, or correct the label ${POLICY_LABEL}`;

@@ -225,7 +225,7 @@ describe('policy label', () => {
     expect(await judge(admit(), { kind: 'Pod', object: labels('nope') })).toEqual({
       allowed: true,
       warnings: [
-        'WorkloadPolicy "nope" does not exist in namespace "shop"; the pod\'s containers will not start until the policy is created',
+        'WorkloadPolicy "nope" does not exist in namespace "shop"; by default, the pod\'s containers will not start until the policy is created',
       ],
       auditAnnotations: { 'unknown-policy': 'shop/nope' },
     });

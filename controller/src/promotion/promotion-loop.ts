@@ -126,7 +126,7 @@ export function createPromotion(options: PromotionOptions): Promotion {
         return;
       }
       case 'leftoverRemoved': {
-        const message = `This proposal was deleted without being promoted, because policy ${result.policyName} was created from an earlier proposal of the same name. To allow more programs, edit that policy.`;
+        const message = `This proposal was deleted, because policy ${result.policyName} was created from a proposal of this name already. That policy was not changed. To allow more programs, edit the policy.`;
         if (result.wasAsked) events.record({ subject, type: 'Normal', reason: 'AlreadyPromoted', message });
         log.info({ ...about, policy: result.policyName }, 'deleted a proposal that was already promoted');
         return;

@@ -36,7 +36,7 @@ export function observeLoopDelay(registry: Registry): () => void {
 
   new Gauge({
     name: 'runtime_enforcer_event_loop_delay_seconds',
-    help: 'How long the process was too busy to handle new requests, as quantiles of the delay of the Node.js event loop over the last one to two minutes.',
+    help: 'How long the process was too busy to handle new requests, as quantiles of the delay of the Node.js event loop. The maximum covers the last one to two minutes, and the other quantiles cover at most the last minute.',
     labelNames: ['share'],
     registers: [registry],
     collect() {

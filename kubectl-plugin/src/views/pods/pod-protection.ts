@@ -187,7 +187,7 @@ export function countPodsByPolicy(pods: readonly PodAndState[]): ReadonlyMap<Pol
 }
 
 /**
- * Returns the message of the agent's Event which says that this container runs unchecked, if there is such an Event.
+ * Returns the message of the agent's Event which says that a policy of this container is not enforced, if any.
  */
 export function uncheckedReason(pod: Pod, container: string, events: readonly ContainerEvent[] = []) {
   return eventsOfPod(pod.metadata, pod.spec?.nodeName, events).find(
