@@ -106,9 +106,9 @@ export function isFirstProcessOf({
 }
 
 /**
- * Returns when a container's first process `pid` started, in milliseconds since 1970. The result is never later than
- * the timestamp of any file that the container writes. If the process is not found, the container is assumed not to
- * have started yet, and the result is 20 ms ago.
+ * Returns when a container's first process `pid` started, in milliseconds since 1970. The result errs on the early
+ * side, so that files which the container writes do not look older than the container. If the process is not found, the
+ * container is assumed not to have started yet, and the result is 20 ms ago.
  */
 export function readStartTime(pid: number): number {
   const latestMs = Date.now() - 2 * TICK_MS;
@@ -126,7 +126,8 @@ export interface ProcessStart {
 }
 
 /**
- * Reads from /proc when a process started, and whether it has made an exec. Returns undefined if the process has ended.
+ * Reads from /proc when a process started, and whether it has made an exec. Returns undefined if that cannot be read,
+ * for example because the process is gone.
  */
 export function readProcessStart(pid: number): ProcessStart | undefined {
   const nowMs = Date.now();

@@ -43,7 +43,7 @@ export class InheritedSlots {
 
   /**
    * Whether the BPF maps hold containers from the previous agent that this agent has not taken over, although it knows
-   * all policies by now. That happens if a container's policy was deleted while no agent was running.
+   * all policies by now. That happens, for example, if a container's policy was deleted while no agent was running.
    */
   hasOrphans(): boolean {
     return this.#unclaimed.size > 0 && this.#parts.table.isComplete();

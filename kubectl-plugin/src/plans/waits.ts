@@ -113,7 +113,10 @@ export function awaitPolicy(
   };
 }
 
-/** Returns a step that waits until a changed cluster policy is in force for the pods in all of its namespaces. */
+/**
+ * Returns a step that waits until a changed cluster policy is in force for the pods in its namespaces. Overridden
+ * namespaces and nodes that are excluded from the agent's DaemonSet are reported, but not waited for.
+ */
 export function awaitClusterPolicy({ client, name, title, get }: ObjectHandle, change?: Change): Wait {
   const message = `${title} was written, but is not in force in all namespaces yet`;
   return {
@@ -157,8 +160,8 @@ function warnOfIssue({ namespace, message }: NamespaceIssue): Warning {
 }
 
 /**
- * Returns whether a cluster policy is in force for all its pods although its status is not Ready. That is so if the
- * nodes that have not confirmed the policy run no pod of its namespaces.
+ * Returns whether a cluster policy counts as in force although its status is not Ready. That is so if the nodes that
+ * have not confirmed the policy run no pod of its namespaces.
  */
 async function lacksOnlyUnusedNodes(
   client: Connection['client'],

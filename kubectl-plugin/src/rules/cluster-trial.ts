@@ -27,7 +27,7 @@ export type ClusterChange =
   | { readonly kind: 'create' }
   /** The policy already has the requested rules, so at most its mode changes. */
   | { readonly kind: 'change-mode' }
-  /** The new rules are added without a trial, because the policy only monitors or the user gave `--mode`. */
+  /** The new rules are added without a trial, because the policy is in monitor mode or the user gave `--mode`. */
   | { readonly kind: 'add-rules'; readonly additions: Settings }
   /** The new rules start a trial, or are added to the running trial. */
   | { readonly kind: 'start-trial'; readonly additions: Settings }

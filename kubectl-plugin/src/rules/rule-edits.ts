@@ -62,7 +62,7 @@ export interface EditedObject {
 
 /**
  * Returns a copy of a policy with `changes` applied to its rules, and writes nothing to the cluster.
- * @throws PluginError if a change names an unknown container, or if the result exceeds a size limit
+ * @throws PluginError if a change names an unknown container that it may not add, or if the result exceeds a size limit
  */
 export function editPolicy(object: KubeObject, changes: readonly RuleChange[]): EditedObject {
   return editRules(object, policyOf(object).spec.rulesByContainer, changes);

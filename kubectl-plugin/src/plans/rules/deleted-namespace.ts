@@ -28,9 +28,9 @@ const PERMITTING_LISTS: ReadonlySet<string> = new Set([
 
 /**
  * Returns a plan to remove the exceptions that a cluster policy still has for a deleted namespace. If `scope` names a
- * workload, image or container, only the exception that keeps it in monitor mode is ended. If `scope` is empty, all
- * exceptions of the namespace are removed, except those that may make the policy stricter. Returns undefined if nothing
- * would change, or if the namespace exists or cannot be looked up.
+ * workload, image or container, only the exception that keeps it in monitor mode without an end time is ended. If
+ * `scope` is empty, all exceptions of the namespace are removed, except those that may make the policy stricter.
+ * Returns undefined if nothing would change, or if the namespace exists or cannot be looked up.
  */
 export async function planDeletedNamespace(
   connection: Connection,

@@ -27,9 +27,9 @@ import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 
 /**
- * Describes which containers each new exception covers at present. Warns if an exception matches no container, unless
- * it names an existing workload that has no pods now. All exceptions must name the same namespace, or all must name no
- * namespace.
+ * Describes which containers each new exception covers at present. If the user may list pods and policies, it warns if
+ * an exception matches no container, unless it names an existing workload that has no pods now. All exceptions must
+ * name the same namespace, or all must name no namespace.
  */
 export async function describeCoverage(
   client: ApiClient,

@@ -1,5 +1,5 @@
-// Finds the violations that a change will delete. A violation is deleted when the rules begin to allow it, and when its
-// policy is deleted. It can be the only evidence of an attack, so commands list it before they write.
+// Finds the violations that a change will delete. An active violation is deleted when the rules begin to allow it, and
+// any violation is deleted with its policy. It can be the only evidence of an attack, so a command can warn first.
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { recordsOf } from '@runtime-enforcer/api/policy/links';

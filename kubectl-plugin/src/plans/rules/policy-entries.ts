@@ -305,7 +305,7 @@ const UNRESOLVED_TEXTS: Readonly<Record<NonNullable<Advice['entry']>['kind'], st
 /**
  * Returns the policies whose violations the command considers. That is the named policy, or with `-A` the copies of its
  * cluster policy in all namespaces: the copies for the trial if the named policy is a trial, and otherwise the enforced
- * copies.
+ * copies. If the user may not list the copies, it is the named policy alone.
  */
 async function listReachedPolicies({
   connection,
@@ -338,8 +338,7 @@ function describeImageScopes(
 
 /**
  * Handles a `policy allow` in which the user names what to allow. The returned function yields `change` as it is,
- * together with a check (`review`) of the edited policy. That check fails if none of the added paths would allow its
- * file.
+ * together with a check (`review`) of the edited policy. See {@link reviewAllowed} for when that check fails.
  */
 export function requestAddition(change: RuleChange): RuleUpdate['request'] {
   return async (context) => {
@@ -383,7 +382,8 @@ export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['requ
 }
 
 /**
- * Warns of each added path or pattern that does not allow its file, or may stop allowing it after a restart.
+ * Warns of each added path or pattern that does not allow its file, as far as the rules and the violations show. Also
+ * warns of a path whose name looks generated.
  * @throws PluginError if none of the added paths and patterns would allow its file, unless the change also sets
  *   `foreignRoot`
  */

@@ -162,8 +162,8 @@ function findRemoved(object: KubeObject, version: string, fields: readonly NewFi
   const unreadable = all.filter((each, index) =>
     isTemporary(each) ? lacksTemporaryExceptions(version) : places.has(index),
   );
-  // One exception can restrict what a second exception allows. If the rollback removed only the first, the second would
-  // allow more than it does now. So remove the second exception too.
+  // A permanent exception can restrict what a second exception allows. If the rollback removed only the first, the
+  // second would allow more than it does now. So remove the second exception too.
   const limits = unreadable.filter((each) => !isTemporary(each));
   return all.filter((each) => unreadable.includes(each) || limits.some((limit) => narrows(limit, each)));
 }

@@ -96,8 +96,8 @@ export interface RuleUpdate {
   readonly verb: string;
   readonly addsContainer?: boolean;
   /**
-   * The reason and the times for any exceptions that the update writes. If `until` is set, everything is written as an
-   * exception, because a policy's own rules cannot expire.
+   * The reason and the times for any exceptions that the update writes. If `until` is set, each addition is written as
+   * an exception, because a policy's own rules cannot expire.
    */
   readonly exception?: Pick<PolicyException, 'reason' | 'since' | 'until'>;
   /** Set by `--for 0`: removes the requested settings from the exceptions instead of adding them. */
@@ -106,7 +106,7 @@ export interface RuleUpdate {
   readonly isEverywhere?: boolean;
   /**
    * Computes the changes to make. It runs only once, and not again when a write is retried after a conflict, so a retry
-   * cannot add a path that the warnings and the report leave out.
+   * does not pick up violations that arrived after the warnings were computed.
    */
   readonly request: (context: RequestContext) => RuleRequest | Promise<RuleRequest>;
 }
@@ -229,7 +229,7 @@ function reviewEffect(
     ...(review?.(edit.withdrawals.length > 0 ? after.policy : flattened) ?? []),
     ...findWarnings(source.policy, flattened, edit.written),
     // The admission webhook also warns of lowered protection, by comparing the policy before and after the write.
-    // Comparing the same two versions here gives the same words, so that the plugin prints each warning only once.
+    // Compare the same two versions here, and not `flattened`, so that the warnings agree with those of the webhook.
     ...describePolicyLosses(before.policy.spec, after.policy.spec, clusterNowMs()),
     ...checkEnds(after, edit.granted),
     ...describeRemaining(after, edit),

@@ -72,8 +72,9 @@ export function describeNextApply(
 
 /**
  * Guards a policy that Helm manages. A later `helm upgrade` could keep newly added rules or protect mode, but remove
- * the exceptions that workloads need under them. In that case, returns a plan that only prints the changed policy and
- * fails. Returns undefined if the policy is safe to write.
+ * the exceptions that workloads need under them. If a change tightens the policy and edits its exceptions, and the
+ * policy has no record of an apply, returns a plan that only prints the changed policy and fails. Otherwise returns
+ * undefined.
  */
 export async function planRefusalForHelm(
   { title }: ObjectHandle,

@@ -45,7 +45,8 @@ interface ClusterRelease {
 }
 
 /**
- * Returns a plan to delete a ClusterWorkloadPolicy. If `mode` is given, the policy is only switched to monitor mode.
+ * Returns a plan to delete a ClusterWorkloadPolicy. If `mode` is given, the policy is switched to monitor mode instead,
+ * and only its trial is deleted.
  */
 export async function planClusterRelease(
   connection: Connection,

@@ -248,8 +248,8 @@ class PolicyOpening {
 
   /**
    * Returns a step that copies the cluster policy's temporary exceptions into its copy in the namespace. The controller
-   * would do the same, but this way the nodes get the change even while the controller is down. Returns undefined if
-   * the policy is not the copy of a cluster policy.
+   * would do the same, but this way the nodes get the change even while the controller is down, provided that the user
+   * may write the copy. Returns undefined if the policy is not the copy of a cluster policy.
    */
   planCopy(): Write | undefined {
     if (this.#source === this.#own) return undefined;

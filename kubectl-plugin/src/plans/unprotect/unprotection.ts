@@ -68,8 +68,8 @@ export async function planNamespaceRelease(
     const policies = await listObjects(connection.client, POLICIES, namespace);
     const ending = policies.filter((each) => bindingOf(each)[binding] === true && !storedManagerOf(each));
     if (ending.length === 0) steps.push(saying(`Namespace ${quote(namespace)} ${BINDINGS[binding].none}.`));
-    // If several policies of a namespace have this binding, only the oldest one applies. Remove the binding from the
-    // newest policy first. In the other order, each newer policy would briefly take over.
+    // If several of a namespace's own policies have this binding, only the oldest one applies. Remove the binding from
+    // the newest policy first. In the other order, each newer policy would briefly take over.
     for (const policy of ending.toSorted((one, other) => (findOldest([one, other]) === one ? 1 : -1))) {
       const ended = await endBinding(connection, policy, binding);
       steps.push(...ended.steps);

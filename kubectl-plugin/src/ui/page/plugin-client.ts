@@ -139,9 +139,8 @@ const REVIEWED_FIELDS = ['kind', 'namespace', 'name', 'workload', 'workloads', '
 const permissions = new Map<string, Promise<Permission>>();
 
 /**
- * Returns a sentence that names the permission which the user lacks for an action, or undefined if none is missing.
- * Also returns undefined until the plugin's first answer arrives, and if the check itself fails. The action's preview
- * then reveals a missing permission.
+ * Returns a sentence that names the permission which the user lacks for an action, or undefined if the check finds none
+ * missing. Also returns undefined until the plugin's first answer arrives, and if the check itself fails.
  */
 export function useDenial(action: Action): string | undefined {
   const [permission, setPermission] = useState<Permission>({});

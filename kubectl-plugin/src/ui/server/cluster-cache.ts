@@ -1,6 +1,6 @@
-// Caches the cluster's objects for the browser page. Watches keep the objects in memory. Each change increases a
-// revision number, which wakes the page's pending requests. What the views derive from the objects of a namespace (its
-// NamespaceModel) is computed only when the page asks for it.
+// Caches the cluster's objects for the browser page. Watches keep the objects in memory. Shortly after a change, the
+// cache increases a revision number, which wakes the page's pending requests. What the views derive from the objects of
+// a namespace (its NamespaceModel) is computed only when the page asks for it.
 import { EventEmitter, once } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
@@ -38,7 +38,7 @@ export interface ClusterSnapshot {
   readonly revision: number;
   /**
    * The objects and derived data of each namespace, sorted by name. It is undefined until every watch has loaded its
-   * initial list.
+   * initial list, or has found that its resource is forbidden or not served.
    */
   readonly namespaces: readonly NamespaceModel[] | undefined;
   /** The cluster policies, with an Error for each that cannot be parsed. It is empty if the user may not watch them. */

@@ -1,5 +1,5 @@
-// Makes sure that the page applies only what the user saw. A preview records a digest of each write, and the real run
-// refuses any write with another digest.
+// Checks that the page applies the changes that the user saw. A preview records a digest of each write's diff, and the
+// real run refuses a write with another digest. The comment on `WriteGuard` names the exceptions.
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
@@ -42,8 +42,8 @@ export type ActionPhase =
 /**
  * Wraps the API client for one action. During a preview, it turns each write into a dry run. When the action is
  * applied, it refuses each write that the preview did not show. The exceptions concern an object for which the user has
- * confirmed a write: that object may also be deleted, or get new `managedFields`. After the signal aborts, the client
- * refuses every request.
+ * confirmed a write: that object may also be deleted, or get new `managedFields`. After the signal aborts, every call
+ * of the client's `request` fails.
  */
 export class WriteGuard {
   /** The guarded client, through which the action must send all its requests. */
@@ -154,7 +154,10 @@ function annotationLines(before: unknown, after: unknown): string[] {
   return added.length === 0 ? [] : toLines({ metadata: { annotations: Object.fromEntries(added) } });
 }
 
-/** Returns the YAML lines of a policy for a diff. Of the metadata, only the name and the namespace are included. */
+/**
+ * Returns the YAML lines of a policy for a diff. Of the metadata, only the name, the namespace and the temporary
+ * exceptions are included.
+ */
 function policyLines({ metadata, spec }: WorkloadPolicy): string[] {
   const { name, namespace } = metadata;
   const object = { ...workloadPolicyObject({ metadata, spec }), metadata: { name, namespace } };

@@ -116,9 +116,8 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
 }
 
 /**
- * Escapes control characters and invisible characters, such as the right-to-left override, in every string of a JSON
- * response. A tenant could use such characters to disguise a name. Valid policy paths and object names contain none of
- * them, so those stay unchanged.
+ * Escapes control characters and invisible characters, such as the right-to-left override, in every string value of a
+ * JSON response. A tenant could use such characters to disguise a name.
  */
 function toPrintable(_key: string, value: unknown): unknown {
   return typeof value === 'string' ? escapeUnprintable(value) : value;

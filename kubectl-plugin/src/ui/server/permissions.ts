@@ -56,8 +56,8 @@ function writesOf(action: Action): readonly Write[] {
     case 'acknowledge':
       return action.policies.map((place) => ({ verb: 'update', resource: POLICIES, ...place }));
     case 'protectWorkloads': {
-      // The user may have selected many workloads, so check the permission only for the first workload. If a permission
-      // for another workload is missing, the dry run in the confirmation dialog shows that.
+      // The user may have selected many workloads, so check the permission only for the first workload. A missing
+      // permission for another workload shows only when the change is previewed or applied.
       const [first] = action.workloads;
       if (first === undefined) return [];
       if (action.mode === 'protect')

@@ -53,7 +53,7 @@ export function describeSwitches(settings: Settings): string[] {
 
 /**
  * Explains the settings of a container like {@link describeSwitches}. Also says if the policy's default rules apply in
- * addition, or if the container's rules allow no program at all.
+ * addition, or that the rules allow no executable if none of the fields in `ALLOWING` is enabled.
  */
 export function describeEffects({ executables, extendsDefault }: ContainerRules): string[] {
   const clauses = describeSwitches(executables);

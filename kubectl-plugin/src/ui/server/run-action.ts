@@ -101,8 +101,8 @@ export async function runAction(
   try {
     for await (const plan of makePlans(connection, action, terminal)) {
       ({ table } = plan);
-      // A change to several policies has one plan for each policy. Drop the notes of the earlier plans, so that a
-      // failure is shown only with the notes of the plan that failed.
+      // The actions `allow` and `acknowledge` have one plan for each policy. Drop the notes of the earlier plans, so
+      // that a failure is shown only with the notes of the plan that failed.
       if (phase.kind === 'apply') notes.length = 0;
       // If the browser page shows the preview as a table, drop the lines that the command prints, which say the same.
       const isSilent = table !== undefined && phase.kind === 'preview';
@@ -115,8 +115,8 @@ export async function runAction(
 }
 
 /**
- * Yields the plans, which are lists of writes, for a change that the page requests. A change to several policies gets
- * one plan for each policy. Each plan is made only after the caller has applied the previous plan.
+ * Yields the plans, which are lists of writes, for a change that the page requests. The actions `allow` and
+ * `acknowledge` get one plan for each policy. Each plan is made only after the caller has applied the previous plan.
  */
 async function* makePlans(
   connection: Connection,

@@ -233,9 +233,8 @@ function toOverview(models: readonly NamespaceModel[], route: Route) {
     kind: 'overview' as const,
     counts: countStates(rows),
     /**
-     * The number of workloads at each stage of getting their own allow-list, such as `learning`. It is undefined if
-     * there is no policy for a whole namespace or the cluster, because the workloads' states in `counts` then give the
-     * same information.
+     * The number of workloads at each stage of getting their own allow-list, such as `learning`. It is undefined if no
+     * shown namespace has a default policy, a policy for all pods, or a copy of a cluster policy.
      */
     allowLists: models.some(({ implicit }) => implicit.length > 0)
       ? countKeys(
@@ -245,7 +244,7 @@ function toOverview(models: readonly NamespaceModel[], route: Route) {
       : undefined,
     /**
      * Three counts of workloads: those that are ready for protect mode, those that are not ready, and those that cannot
-     * be checked. It is undefined if no workload is monitored by a cluster policy or a namespace-wide policy.
+     * be checked. It is undefined if readiness applies to none of the workloads.
      */
     verdicts:
       judged.length === 0

@@ -42,8 +42,8 @@ export type ViolationGroup = ReturnType<typeof toGroup>;
 type Row = ReturnType<typeof distinctViolations>[number];
 
 /**
- * Groups the active violations of a namespace that differ only in their pod, and sorts the most serious group first. If
- * one exec violates several policies, it appears in only one group.
+ * Groups the active violations of a namespace by workload and kind of exec, across pods, and sorts the most serious
+ * group first. Violations of several policies that appear to be the same exec share a group.
  */
 export function groupViolations(
   policies: readonly WorkloadPolicy[],

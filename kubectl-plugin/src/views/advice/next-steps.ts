@@ -20,7 +20,10 @@ import { shortList } from '../../output/named.ts';
 import { adviseOnAttack, type NamespacePods } from './attack-response.ts';
 import { fromViolationsCommand, adviseNow, optionCommand, policyOperand } from './violation-remedies.ts';
 
-/** For each policy, `violations` prints a command for at most this many programs. */
+/**
+ * For each policy, `violations` prints a command for at most this many programs. Shell commands and the files of init
+ * containers are not counted.
+ */
 const MAX_OFFERED_PROGRAMS = 5;
 const NO_COMMAND =
   'The plugin cannot suggest a command that allows this program. If the workload needs the program, edit the policy yourself.';

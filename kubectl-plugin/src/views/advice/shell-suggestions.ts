@@ -78,8 +78,8 @@ export function findShellSuggestions(steps: readonly Advice[]): ShellSuggestion[
 }
 
 /**
- * Returns an explanation if some shell commands in these violations vary too much for a rule to allow them.
- * Acknowledged violations count too, because the next such shell command is denied all the same.
+ * Returns an explanation if some shell commands in these violations vary too much for a narrow rule to allow them.
+ * `all` may include acknowledged violations, because the next such shell command is denied all the same.
  */
 export function findUnlistable(policy: WorkloadPolicy, all: readonly ViolationRecord[]): string | undefined {
   const recorded = all.filter((record) => record.reason === 'Caller' && record.arguments !== undefined);
@@ -272,7 +272,7 @@ function adviseOnKind(
 
 /**
  * Suggests turning off the recording of arguments, if the recording has no end time and the policy already denies a
- * shell. A trial denies nothing, so for a trial this suggestion is printed only when the user adopts it.
+ * shell.
  */
 export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellSuggestion): Paragraph[] {
   const denied = steps.find(({ entry }) => entry?.starts.some(({ action }) => action === 'protect'));

@@ -72,7 +72,7 @@ interface Needs {
 /** The listed violations of one policy. */
 interface Group {
   readonly policy: WorkloadPolicy;
-  /** All policies in the namespace of `policy`. */
+  /** The policies in the namespace of `policy` that the command could read. */
   readonly policies: readonly WorkloadPolicy[];
   readonly records: readonly ViolationRecord[];
 }

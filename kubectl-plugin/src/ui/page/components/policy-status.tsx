@@ -149,7 +149,10 @@ export function CommonPolicy(policy: PolicyRow) {
   );
 }
 
-/** Suggests a policy that allows only the files of each image: for `namespace`, or else for the whole cluster. */
+/**
+ * Suggests a policy that allows only the files of each image and of read-only volumes: for `namespace`, or else for the
+ * whole cluster.
+ */
 export function SuggestedPolicy({ namespace }: { namespace?: string }) {
   const scope = namespace === undefined ? 'cluster' : 'namespace';
   const actionOf = (mode: 'monitor' | 'protect') =>

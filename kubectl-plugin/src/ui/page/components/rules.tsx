@@ -10,7 +10,7 @@ const NARROWS =
 
 /**
  * The heading of each list in a container's rules. `removal` explains to the user what removing an item does. A list
- * without `removal` has no Remove button, so the page cannot remove a denied path.
+ * without `removal` has no Remove button.
  */
 const LISTS: Readonly<Record<ListName, { readonly title: string; readonly removal?: string }>> = {
   allowed: { title: 'Allowed paths', removal: NARROWS },

@@ -146,7 +146,7 @@ export function Readiness({ readiness }: ShownWorkload) {
 
 /**
  * Returns the text that explains a workload's state: why it is or is not ready for protect mode, followed by its note.
- * A note that only says when temporary monitor mode ends is left out, because a badge already shows that.
+ * If the note begins with the end of a temporary monitor mode, which a badge already shows, the whole note is left out.
  */
 export function describeNote({ note, openUntil, readiness }: ShownWorkload): string {
   const isRepeat = openUntil !== undefined && note.startsWith('in monitor mode until ');
