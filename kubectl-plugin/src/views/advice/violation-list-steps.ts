@@ -201,8 +201,9 @@ async function describeInFull(
 }
 
 /**
- * Names all workloads that may have been attacked, if there is more than one. The printed instructions for an attack
- * cover only the workload of `gravest`, so the result also says how to get them for the other workloads.
+ * Names the workloads that have a finding for which `mayBeAttack` is true, if there is more than one. The printed
+ * instructions for an attack cover only the workload of `gravest`, so the result also says how to get them for the
+ * other workloads.
  */
 function describeFurtherAttacks(gravest: Finding, findings: readonly Finding[]): Paragraph[] {
   const covered = nameWorkload(gravest);
@@ -333,8 +334,8 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
       offers: [],
     };
   // A suggested exception for a shell names either the workload or its image. `withImageReasons` chooses between the
-  // two, but needs further requests to the cluster. So call it only if such an exception may be suggested, which takes
-  // a violation with the reason `Caller`.
+  // two, but needs further requests to the cluster. So call it only if a violation has the reason `Caller`, as that of
+  // a denied shell usually does.
   const hasShells = group.records.some(({ reason }) => reason === 'Caller');
   const listed = hasShells
     ? await withImageReasons(client, policy.metadata.namespace, group.records)

@@ -45,8 +45,9 @@ const NEEDED = 'needed by the workload';
  */
 const SHARED_BY = 3;
 /**
- * The fields under `executables` that the plugin never adds to `defaultRules`, even if many containers need the same
- * value. In `defaultRules`, these fields would also change what the other containers may do with their own programs.
+ * The fields under `executables` that {@link findSharedNeeds} does not move to `defaultRules`, even if many containers
+ * need the same value. In `defaultRules`, these fields would also change what the other containers may do with their
+ * own programs.
  */
 const UNSHARED = [
   ...SWITCH_NAMES,
@@ -70,7 +71,7 @@ export function rulesFor({ spec }: WorkloadPolicy, exec: RecordedExec & Workload
 
 /**
  * Returns, for each exec, why it violates the policy's present rules and which changes would allow it.
- * @param policies all policies in the policy's namespace
+ * @param policies the policies whose violations are searched for signs of an attack, usually those of the namespace
  */
 export function adviseNow<Exec extends AdvisedExec>(
   policy: WorkloadPolicy,
@@ -224,7 +225,10 @@ export function remedyCommand(
   return `${pluginPrefix()} ${words.map(shellWord).join(' ')}`;
 }
 
-/** Returns the command that starts or ends the recording of arguments in all namespaces of a cluster policy. */
+/**
+ * Returns the command that starts or ends the recording of arguments in the rules of a cluster policy. An exception
+ * that sets `violationArguments` stays as it is.
+ */
 export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'): string {
   return `${pluginPrefix()} policy set ${name} ${shellWord(OTHER_CONTAINERS)} violationArguments=${value} -A`;
 }
@@ -255,7 +259,7 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
   if (directory === undefined || advice.isFromApplicationShell)
     return written(withRealPath(settings, exec.executablePath, twin));
   // Other violations may need patterns below the same wildcard directory, such as the hooks of a git repository. Allow
-  // them all with one command.
+  // those with the same command, unless the application's shell started them or they need another exception.
   const siblings = adviseNow(policy, policies, inContainer)
     .filter((other) => !other.isFromApplicationShell && isDeepStrictEqual(other.scope, scope))
     .map((other) => ({ ...other, added: other.options[0]?.settings ?? {} }))
@@ -265,8 +269,8 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
 
 /**
  * Returns the start of a suggested pattern, up to its last directory with a wildcard. For `/opt/sdk-*-linux/bin/run`,
- * that is `/opt/sdk-*-linux/`. The caller allows all patterns with the same start in one command. Returns undefined if
- * the program is not on a volume, if `settings` has anything besides patterns, or if the file name has a wildcard.
+ * that is `/opt/sdk-*-linux/`. The caller uses this to allow several patterns in one command. Returns undefined if the
+ * program is not on a volume, if `settings` has anything besides patterns, or if the file name has a wildcard.
  */
 function varyingDirectoryOf(exec: RecordedExec, settings: Settings): string | undefined {
   if (exec.fileState !== 'Volume' || Object.keys(settings).join() !== 'allowedPatterns') return undefined;
@@ -305,7 +309,8 @@ function findSiblings({ policy, policies }: Advice, record: ViolationRecord): re
 
 /**
  * Returns a `policy allow --from-violations` command for these violations. It names them by their IDs, so that it
- * allows nothing that is reported after the command was printed.
+ * selects no violation that is reported after the command was printed. A later violation can still widen the rule,
+ * because placeholders and patterns are derived from the policy's other violations too.
  */
 export function fromViolationsCommand(
   policy: WorkloadPolicy,

@@ -1,5 +1,6 @@
 // The short advice that `violations` prints below its table if the full advice is too long for a terminal. It counts
-// the workloads instead of advising on each violation, but it names every workload in which something may be an attack.
+// the workloads instead of advising on each violation, but it names every workload with a listed violation that looks
+// like an injection or concerns a file that the container may have written.
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';

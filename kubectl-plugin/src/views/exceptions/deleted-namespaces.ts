@@ -16,7 +16,7 @@ export interface LeftoverExceptions {
 }
 
 /**
- * Returns an item for each deleted namespace in which the cluster policy still keeps workloads in monitor mode.
+ * Returns an item for each deleted namespace for which the cluster policy still has exceptions from `--ready-after`.
  * @param namespaces the names of all existing namespaces
  */
 export function findLeftoverExceptions(

@@ -40,7 +40,8 @@ import { readPodOwners } from '../../cluster/pod-owners.ts';
 
 /**
  * Reads the pods, policies, agents and Events from which the states of pods follow. `note` receives a message if the
- * statuses may be out of date, and one for each policy or status that cannot be parsed; `unreadable` counts those.
+ * statuses may be out of date, and one for each policy or status that can be parsed only in part; `unreadable` counts
+ * those.
  */
 export async function fetchProtectionFacts(
   { client }: Connection,
@@ -80,7 +81,8 @@ export async function fetchPodCounts(
 
 /**
  * Returns a label selector for the pods to which these policies may apply. Returns undefined, which selects all pods,
- * if one of the policies also applies to pods without the policy label.
+ * if one of the policies is known to apply to pods without the policy label. A `binding` that cannot be parsed is
+ * ignored.
  */
 export function boundPodSelector(policies: Iterable<WorkloadPolicy>): string | undefined {
   return [...policies].some(isImplicit) ? undefined : POLICY_LABEL;
@@ -91,7 +93,7 @@ export function parsePolicies(objects: readonly KubeObject[]): ReadonlyMap<strin
   return new Map(objects.map((object) => [objectKey(object), policyOrOutlineOf(object)]));
 }
 
-/** Lists and parses policies. A policy that cannot be parsed is included too, marked as `unreadable`. */
+/** Lists and parses policies. A policy that can be parsed only in part is included too, marked as `unreadable`. */
 export async function listPolicies(client: ApiClient, namespace: string | undefined, selector?: string) {
   return (await listObjects(client, POLICIES, namespace, selector)).map(policyOrOutlineOf);
 }

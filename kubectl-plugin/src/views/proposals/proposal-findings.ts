@@ -1,4 +1,5 @@
-// Describes what `proposal review`, `promote` and `doctor` find in a proposal. All lines are safe to print.
+// Describes what `proposal review`, `promote` and `doctor` find in a proposal. Unprintable characters in paths and
+// commands are escaped.
 import type { Call } from '@runtime-enforcer/api/learning/call-graph';
 import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { withDraftedCalls } from '@runtime-enforcer/api/learning/drafted-calls';

@@ -13,7 +13,7 @@ import { counted, shortList } from '../../output/named.ts';
 import { formatArguments } from '../../output/shell-word.ts';
 import { describeExecutable } from './violation-table.ts';
 
-/** The most lines that are shown for shell commands, and for nearby violations. The command `violations` lists all. */
+/** The most shell commands, and the most nearby violations, that are shown. A further line counts the rest. */
 const SHOWN_LINES = 5;
 const WITH_ARGUMENTS = new Set(['Command', 'Also tried']);
 

@@ -120,9 +120,10 @@ export function exceptionsOf(spec: WorkloadPolicySpec, { workload, containers }:
 }
 
 /**
- * Returns whether a workload is known to be deleted. A custom resource never counts as deleted, because the plugin does
- * not list such objects. A Job never counts either, because the next Job continues its work under another name. The
- * same holds for a Deployment that an operator generates for each version.
+ * Returns whether a workload seems deleted, because neither its object nor a pod was listed. A custom resource never
+ * counts as deleted, because the plugin does not list such objects. A Job never counts either, because the next Job
+ * continues its work under another name. The same holds for a Deployment that is recognized as one that an operator
+ * generates for each version.
  */
 export function isDeleted({ workload, naming, object, pods }: WorkloadTraces): boolean {
   if (object !== undefined || pods.length > 0 || isTruncatedName(workload.name)) return false;
@@ -148,7 +149,8 @@ export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[])
   const { workload, naming, object, pods, containers } = traces;
   if (naming === 'lasting' || containers.some(([, image]) => image === '')) return [traces];
   // Injected sidecars appear only in pods, so a workload without pods would seem to lack them. Therefore all containers
-  // are compared only if both workloads have pods. Otherwise only the containers of the pod template are compared.
+  // are compared only if both workloads have pods. Otherwise only the containers of the pod template are compared, if
+  // the workload has one.
   const written = object === undefined ? containers : listContainers([object.template], []);
   const isRelative = (each: WorkloadTraces): boolean =>
     each !== traces &&

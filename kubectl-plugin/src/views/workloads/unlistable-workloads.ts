@@ -1,5 +1,5 @@
-// Adds a note to the output of `workloads` for each workload whose shell commands no rule can allow. Finding these
-// workloads means deriving a rule for each recorded shell command, which takes longer than all other columns together.
+// Adds a note to the output of `workloads` for each workload whose shell commands vary too much for a rule. Finding
+// these workloads means deriving a rule for each recorded shell command, which is slow.
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import { scopeFor } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
@@ -44,8 +44,8 @@ function findUnlistableWorkloads(policy: WorkloadPolicy, asked: ReadonlySet<Work
     const wanted = records.filter((record) => asked.has(workloadOfViolation(record)));
     if (wanted.length === 0) continue;
     // The full check, `findUnlistable`, is slow because it compiles every suggested rule. So first ask
-    // `suggestCommands`, which is cheaper. Only if it finds a shell command that no rule can allow do these violations
-    // get the full check.
+    // `suggestCommands`, which is cheaper. Only if it finds a shell command for which it suggests no rule do these
+    // violations get the full check.
     const seen = records
       .flatMap((record) => toShellCommand(record) ?? [])
       .map((each) => ({ ...each, count: 1 }));

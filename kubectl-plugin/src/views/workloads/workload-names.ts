@@ -46,7 +46,7 @@ interface WorkloadPlace {
 
 /**
  * Parses `TYPE/NAME`, such as `deploy/web`, `pod/debug` or `rollout/checkout`. The workload need not exist.
- * @param connect connects to the cluster. It is called only for a type that is not built into Kubernetes.
+ * @param connect connects to the cluster. It is not called for a pod, or for a kind in {@link WORKLOADS}.
  * @throws UsageError if no pod has an owner of that type, and the API server does not serve it
  */
 export async function resolveWorkload(

@@ -76,7 +76,7 @@ export interface NamespaceWorkloads {
 export interface WorkloadPods {
   /** The pods of the workload that have not finished. */
   readonly pods: readonly Pod[];
-  /** The workload's pod template. Undefined for a bare pod or a custom resource. */
+  /** The workload's pod template. Undefined if its object was not listed, as for a bare pod or a custom resource. */
   readonly template: Pod | undefined;
   readonly object: WorkloadObject | undefined;
 }
@@ -234,7 +234,7 @@ function hasUnlistedOwner({ metadata }: Pod): boolean {
 }
 
 /**
- * Returns whether a workload is listed even if it has no pods. A Job is not, because it has finished. Nor is a
+ * Returns whether a workload is listed even if it has no pods. A Job is not, because it has usually finished. Nor is a
  * ReplicaSet with an owner, because it is only one version of that owner.
  */
 function isListedWithoutPods({ key, owner }: WorkloadObject): boolean {

@@ -138,8 +138,8 @@ class NamespaceEvidence {
   readonly #otherRecords: ReadonlyMap<WorkloadKey, readonly ViolationRecord[]>;
   readonly #policiesAfter: readonly WorkloadPolicy[];
   /**
-   * Whether the policy that is now in the cluster allows more than the planned rules. Its violations then do not show
-   * every exec that the planned rules would deny.
+   * Whether the policy that is now in the cluster may allow more than the planned rules. Its violations may then miss
+   * execs that the planned rules would deny. This is not checked if `rulesSinceMs` is `Infinity`.
    */
   readonly #isWitnessBehind: boolean;
   /**
@@ -246,8 +246,8 @@ class NamespaceEvidence {
   }
 
   /**
-   * Returns all sidecars that were injected into pods of this namespace. If a workload has no pods now, its next pod
-   * may get any of these sidecars.
+   * Returns the sidecars that were injected into this namespace's workloads, as far as their pod templates are known.
+   * If a workload has no pods now, its next pod may get any of these sidecars.
    */
   #listSidecars(): readonly ContainerImage[] {
     this.#sidecars ??= this.#traces.flatMap(listInjected);
@@ -257,7 +257,8 @@ class NamespaceEvidence {
   /**
    * Returns the workloads whose monitoring also counts for this workload, such as earlier Jobs with the same image. The
    * result is empty for a workload whose name never changes. The policy's status may also name deleted workloads whose
-   * violations were lost. Their images are unknown, so all of those that have the same kind are included.
+   * violations were lost. Their images are unknown, so those that have the same kind are included, except Jobs and
+   * pods.
    */
   #listRelatives(traces: WorkloadTraces): WorkloadTraces[] {
     if (traces.naming === 'lasting') return [];
@@ -301,9 +302,9 @@ class NamespaceEvidence {
 }
 
 /**
- * Returns whether a workload is shown in the list of ready and unready workloads. A workload that has neither an object
- * nor pods is shown only if it still matters. Examples are that the policy would deny one of its execs, that an
- * exception keeps it in monitor mode, or that its violations were lost.
+ * Returns whether a workload is shown in the list of ready and unready workloads. A workload is shown if its pod spec
+ * is known, or if the policy would deny one of its execs. Other workloads can be left out, for example because they
+ * were deleted.
  */
 function isRelevant(judged: WorkloadCheck): boolean {
   const { naming, hasSpec, records, waiting, denied, observation, verdict } = judged;

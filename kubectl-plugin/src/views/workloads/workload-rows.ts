@@ -97,8 +97,8 @@ export interface WorkloadDetails extends Pick<WorkloadPods, 'pods' | 'object'> {
 }
 
 /**
- * Describes all workloads of a namespace, sorted by name. A workload has the state of its least protected pod, or that
- * of its pod template if it has no pods.
+ * Describes the workloads of a namespace, sorted by name and without finished Jobs. A workload has the state of its
+ * least protected pod, or that of its pod template if it has no pods.
  */
 export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetails[] {
   const index = new NamespaceIndex(facts);
@@ -247,8 +247,8 @@ function namedPolicies({ template, pods }: WorkloadPods): readonly string[] {
 }
 
 /**
- * Returns the policies of these pods, each with its mode, or `mixed` if the mode differs among them. A policy that a
- * pod names is included even if it restricts none of the pod's containers.
+ * Returns the policies of these pods, each with its mode, or `mixed` if the mode differs among them. An existing policy
+ * that a pod names is included even if it restricts none of the pod's containers.
  */
 function policiesOf(pods: readonly PodAndState[]): readonly WorkloadPolicyUse[] {
   const uses = new Map<string, WorkloadPolicyUse>();

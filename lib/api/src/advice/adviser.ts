@@ -1,6 +1,6 @@
 // Works out what a user can do about a violation: its cause, whether it looks like an attack, and the changes of the
 // policy that would resolve it. Those changes are called "options", and the narrowest comes first. Commands and the
-// browser page only format this answer. outlets.ts says which options each of them may show or apply.
+// browser page present this answer. outlets.ts says which options each of them may show or apply.
 import { type ShellStart, toReportedStart } from '../learning/shell-starts.ts';
 import { isTrial, managerOf } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
@@ -53,8 +53,8 @@ export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question
   readonly isFromApplicationShell: boolean;
   /**
    * A message that says why the exec is a violation, how to allow it, and at what risk. It is undefined if the exec is
-   * allowed, if the violation is only a count without a path, or if adding the path to the allow-list is all that is
-   * needed.
+   * allowed. It is usually undefined too if the violation is only a count without a path, or if adding the path to the
+   * allow-list is all that is needed.
    */
   readonly cause: string | undefined;
   /**
@@ -121,9 +121,9 @@ export function findSuspicions<Exec extends AdvisedExec>(
 }
 
 /**
- * Returns the suggested rule for each exec that started a shell. The rule is derived from all unacknowledged shell
- * violations of the same container and workload (or image), so the suggestion does not depend on which violation the
- * user asks about.
+ * Returns the suggested rule for each shell that the policy denies because of its caller. The rule is also derived from
+ * the policy's other unacknowledged violations with the same caller, container and workload (or image), even if the
+ * user does not ask about those.
  */
 function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, SuggestedEntry> {
   const entries = new Map<AdvisedExec, SuggestedEntry>();

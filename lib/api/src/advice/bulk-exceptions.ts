@@ -34,7 +34,8 @@ const PLACE = '--from-violations -A';
 const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion', 'denied']);
 
 /**
- * The reason why a shell command is not allowed automatically. With these causes, a person can review and allow it:
+ * The reason why a shell command is not allowed automatically. With these causes, a person can usually allow it after a
+ * review:
  * - `suspected`: it looks like an injection into another shell command of the same caller.
  * - `intrusion`: the workload shows signs of an attack.
  * - `denied`: protect mode has denied it or would deny it now, or its rule would allow another denied command.
@@ -43,10 +44,10 @@ const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion'
  * - `droppedCaller`: its caller is a program that was copied into the container, for example with `kubectl exec`.
  * - `token`: it contains a value that looks like a token, and none of the other causes applies.
  *
- * With these causes, no narrow rule exists:
+ * With these causes, no rule is suggested:
  * - `noText`: the shell command was not recorded.
  * - `notPlain`: no rule can list it, or the rule would allow much more.
- * - `noScope`: the violation names neither a workload nor an image, so an exception would cover the namespace.
+ * - `noScope`: an exception can name neither the workload nor the image, so it would cover the namespace.
  * - `opensShell`, `tooLarge`: the container's rules together would allow any command, or exceed a size limit.
  */
 export type LeftCause =
@@ -67,7 +68,7 @@ export type LeftCause =
 export interface LeftEntry {
   readonly cause: LeftCause;
   readonly entry: SuggestedEntry;
-  /** The settings that would allow only this shell command, or undefined if no narrow rule exists. */
+  /** The settings that would allow this shell command with a narrow rule, or undefined if none is suggested. */
   readonly settings: Settings | undefined;
   /**
    * Set if the rule in `settings` contains a value that looks like a token, even if `cause` names another problem.
@@ -86,7 +87,7 @@ export interface BulkException {
   readonly policy: WorkloadPolicy;
   readonly container: string;
   readonly scope: NarrowScope | undefined;
-  /** The result of `advise` for every shell that the application started, even if its arguments were not recorded. */
+  /** The result of `advise` for each shell that is denied because of its caller, with or without arguments. */
   readonly steps: readonly Advice[];
   /** The shell commands that are allowed automatically. */
   readonly entries: readonly SuggestedEntry[];
@@ -101,9 +102,10 @@ export interface BulkException {
  * Returns the exceptions that `policy allow --from-violations -A` writes in one namespace, and the shell commands that
  * it does not allow.
  *
- * The exceptions allow only shell commands, never files. They skip a command that seems to contain a token, and every
- * command of a workload with a suspected attack. If `ping a` was recorded, they skip an injection such as `ping a; id`,
- * even if the policy's status has since lost the record of `ping a`.
+ * The exceptions allow shell commands, and add no file except an unlisted shell to `allowedInScripts`. They skip a
+ * command that seems to contain a token, and every command of a workload with a suspected attack. If `ping a` was
+ * recorded, they skip an injection such as `ping a; id`. They also skip that injection if the status shows that the
+ * record of `ping a` may have been lost.
  *
  * An attacker's command can still be allowed, for example if it resembles no other command, if it differs from one only
  * in a value, or if it only adds an option to a command whose record was lost.
@@ -179,8 +181,8 @@ function findBulkException(
   const grant = { policy, container, scope, steps, entries, settings: joinAll(written), left, intrusion };
 
   // The container may have shell commands that are not allowed automatically. The plugin prints a `policy allow`
-  // command for each of those, and the user may run them all. So check that all these rules are safe in combination
-  // with the rules that are written now.
+  // command for each of those that has a narrow rule, and the user may run them all. So check that all these rules are
+  // safe in combination with the rules that are written now.
   const printed = left.filter(({ settings }) => settings !== undefined);
   if (written.length + printed.length === 0) return grant;
   const problem = findJointProblem(first, joinAll([...written, ...printed]));
@@ -194,8 +196,8 @@ function findBulkException(
 }
 
 /**
- * Returns the rules that allow the shell commands of these violations and nothing more. Returns undefined if one of the
- * commands can be allowed only by a wider rule.
+ * Returns narrow rules that allow the shell commands of these violations. A rule can have placeholders. Returns
+ * undefined if one of the commands can be allowed only by a wider rule.
  */
 function findNarrowSettings(steps: readonly Advice[]): Settings | undefined {
   const options = steps.flatMap((step) => listPrinted(step.options, 'left out by -A').slice(0, 1));

@@ -26,8 +26,8 @@ export interface WorkloadEvidence {
   /** The execs that learning saw, reduced to the starts of shells and of files that the policy does not allow. */
   readonly learned: readonly AdvisedExec[];
   /**
-   * Whether every exec that enters this container from outside must come from `kubectl exec`. That is not so if the
-   * container has an exec probe or a hook, or shares its process namespace.
+   * Whether an exec that enters this container from outside is assumed to come from `kubectl exec`. It is not if the
+   * container has an exec probe or hook, if it shares its process namespace, or if the pods could not be listed.
    */
   readonly isEnteredOnlyBySessions: (exec: AdvisedExec) => boolean;
   /**
@@ -43,7 +43,7 @@ export interface Question {
    * parts of shell commands and paths that vary.
    */
   readonly policy: WorkloadPolicy;
-  /** All policies of the namespace. Their violations show which program started an exec. */
+  /** The known policies of the namespace. Their violations show which program started an exec. */
   readonly policies: readonly WorkloadPolicy[];
   /**
    * Facts from the namespace's pods and proposals. Without them, attacks are looked for only among the violations. An
@@ -65,17 +65,18 @@ export interface Case<Exec extends AdvisedExec = AdvisedExec> extends Question {
   readonly scope: NarrowScope | undefined;
   readonly rules: EffectiveRules;
   /**
-   * The change that adds the exec's shell to `allowedInScripts`. It is set if the exec started a shell that the policy
-   * does not list, unless the rules have `imageFiles: All`. The list `allowed` is not used, because a shell in that
-   * list may run every command. The next field, `restricted`, holds the container's rules after this change.
+   * The change that adds the exec's shell to `allowedInScripts`. It can be set if the exec started a shell that the
+   * policy does not list, and is unset if the rules have `imageFiles: All`. The list `allowed` is not used, because a
+   * shell in that list may run every command. The next field, `restricted`, holds the container's rules after this
+   * change.
    */
   readonly restriction: Settings | undefined;
   readonly restricted: EffectiveRules;
   /** The change that puts the exec's shell on the allow-list. It is set only if that would resolve the violation. */
   readonly listing: Settings | undefined;
   /**
-   * The unacknowledged violations of this policy. The next field, `all`, holds the violations of every policy in the
-   * namespace, including the acknowledged ones.
+   * The unacknowledged violations of this policy. The next field, `all`, holds the violations of every policy in
+   * `policies`, including the acknowledged ones.
    */
   readonly own: readonly ViolationRecord[];
   readonly all: readonly ViolationRecord[];

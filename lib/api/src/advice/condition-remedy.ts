@@ -35,8 +35,8 @@ export function conditionalCandidates(
   const restricted = isNew && belongsToScripts(exec, rules) ? toRestriction(pattern ?? path) : [];
   const withCommand = (others: readonly Settings[]) =>
     others.flatMap((each) => commands.map((command) => ({ ...each, ...command })));
-  // A shell or a wrapper may start the programs in `allowedInScripts` only if it is in that list itself. So if the
-  // caller is a shell or a wrapper, adding the caller to the list is another possible fix.
+  // A shell or a wrapper may start the programs in `allowedInScripts` with any arguments only if it is in that list
+  // itself. So if the caller is a shell or a wrapper, adding the caller to the list is another possible fix.
   const callers = isLauncher(caller) ? toRestriction(caller) : [];
   const candidates = [...commands, ...restricted];
   // If the program is a shell, or a probe or a hook started it, also try adding it to `allowedInScripts` and listing
@@ -49,9 +49,9 @@ export function conditionalCandidates(
 
 /**
  * Whether a program that is not listed yet can safely be added to `allowedInScripts`. The application must never be on
- * that list, because it could then start every program on it, including a shell. So only shells, wrappers and the
- * programs of probes or `kubectl exec` qualify. A new program that an entrypoint script starts does not qualify,
- * because it may be the application under a new name.
+ * that list, because it could then start every program on it, including a shell. So only launchers such as shells and
+ * wrappers, and the programs of probes or `kubectl exec`, qualify. Another new program that an entrypoint script starts
+ * does not qualify, because it may be the application under a new name.
  */
 function belongsToScripts(
   { executablePath: path, caller, origin }: RecordedExec,

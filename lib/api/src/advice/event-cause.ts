@@ -21,8 +21,8 @@ const DEVELOPER_PAGE = 'docs/guides/for-developers.md';
 
 /**
  * Returns the cause of a violation as a clause for a Kubernetes Event. The policy's rules are inferred from the
- * violation. The clause quotes no arguments, and suggests no policy change for a file that the container may have
- * written. Returns undefined if the program is only missing from the allow-list.
+ * violation. The clause quotes no arguments. For a file that the container may have written, it leaves out the rule
+ * that would allow the file. Returns undefined if the program is only missing from the allow-list.
  */
 export function describeEventCause(exec: RecordedExec): string | undefined {
   if (isConditionReason(exec.reason)) return describeCondition(exec, exec.reason);

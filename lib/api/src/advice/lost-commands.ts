@@ -14,14 +14,14 @@ import type { AdvisedExec, Case } from './case.ts';
 
 type Subject = Pick<Case, 'policy' | 'policies' | 'workloads' | 'exec' | 'scope'>;
 
-/** Caches each policy's lost violations. Finding them reads the whole policy, and they are needed for every command. */
+/** Caches each policy's lost violations. Finding them reads the whole policy, and they are needed many times. */
 const knownGaps = new WeakMap<WorkloadPolicy, EvidenceGaps>();
 
 /**
  * Whether the record of a shell command may have been lost, on a node or from the policy's status. Only the containers
  * to which a new exception would apply are considered. An old loss still counts, because a rare command may not have
- * run again since. But a loss that is recorded for the whole namespace is ignored for a workload that was created
- * later.
+ * run again since. But a loss that is recorded for the whole namespace can be ignored for a workload that was created
+ * later (see {@link isNewerThan}).
  * @param covered the known execs of those containers
  */
 export function hasLostCommands(subject: Subject, covered: readonly AdvisedExec[]): boolean {
@@ -55,7 +55,7 @@ function isNewerThan({ policies, workloads, exec, scope }: Subject, { lostAt }: 
   return times.every((time) => time !== undefined && Date.parse(time) > Date.parse(lostAt));
 }
 
-/** Whether a node could only count a violation, because it had no room to record the path or the arguments. */
+/** Whether a node could only count a violation, for example because it had no room for the path or the arguments. */
 function isOnlyCounted(exec: AdvisedExec): boolean {
   if (exec.isLearned === true) return false;
   return exec.executablePath === '' || (exec.arguments === undefined && exec.argumentsTruncated === true);

@@ -1,12 +1,12 @@
 // Lists which kinds of suggested policy changes ("options") each plugin command and the browser page may print or
 // apply. The plugin can only guess whether an exec is an attack. So safety does not rest on that guess: this table
-// limits where a risky kind of change can be applied at all.
+// limits which commands may apply a risky kind of suggestion.
 import type { Settings } from '../resources/rule-settings.ts';
 
 /**
  * The kinds of changes that can be suggested for a violation.
  * - `record`: record the arguments of violations.
- * - `program`: allow one file.
+ * - `program`: allow a file by its path, by a pattern, or by a setting such as `initFiles`.
  * - `suspectProgram`: allow a file that the application's shell, or a file that the container wrote, has started.
  * - `writtenFile`: allow a file that the container may have written.
  * - `text`: allow a shell command.

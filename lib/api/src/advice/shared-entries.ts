@@ -23,8 +23,9 @@ export interface SharedEntries {
 /**
  * Returns the shell commands that are worth allowing for an image in all namespaces. A command qualifies if the image
  * needs it in at least two namespaces, or if a permanent exception already allows it in another namespace. An exception
- * for a workload does not name an image, so workloads of the same name are assumed to run the same image. The result is
- * only shown as a suggestion, and never applied automatically.
+ * for a workload does not name an image, so workloads of the same name are assumed to run the same image. Commands of a
+ * workload with signs of an attack are left out. The result is only shown as a suggestion, and never applied
+ * automatically.
  * @param steps the results of `advise` for violations of one cluster policy
  * @param exceptions the exceptions of that cluster policy
  */

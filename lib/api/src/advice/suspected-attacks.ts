@@ -44,7 +44,7 @@ export function findSuspectedAttacks(evidence: Evidence): AdvisedExec[] {
   return listKnownExecs(evidence).filter((exec) => isSuspectedAttack(exec, evidence));
 }
 
-/** Returns all violations of a namespace, including the acknowledged ones, and the execs that learning saw there. */
+/** Returns all violations of `policies`, including the acknowledged ones, and the execs in `workloads.learned`. */
 export function listKnownExecs({ policies, workloads }: Evidence): AdvisedExec[] {
   return [...policies.flatMap(recordsOf), ...(workloads?.learned ?? [])];
 }

@@ -43,8 +43,8 @@ export type SuspectedExec = WorkloadExec &
   Partial<Pick<ViolationRecord, 'matchedUsers' | 'firstObservedTimestamp' | 'lastObservedTimestamp'>>;
 
 /**
- * Returns the reason why an exec may be an attack. Returns undefined if the exec looks like an omission in the
- * allow-list, which does not prove that it is harmless.
+ * Returns the reason why an exec may be an attack. Returns undefined if the exec shows none of the signs in
+ * {@link Suspicion}, which does not prove that it is harmless.
  * @param all the violations of all policies in the namespace
  * @param rules the container's rules, whose listed shell commands show what the application usually runs
  */

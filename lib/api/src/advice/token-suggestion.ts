@@ -27,8 +27,9 @@ export function suggestWithoutTokens(
     .toSorted((one, other) => other.length - one.length)
     .join('|')
     .replaceAll('+', String.raw`\+`)})`;
-  // The token that was found may be only a part of the secret value. So extend the match to the other dot-separated
-  // parts of a JWT, to Base64 padding, and to adjacent word characters. An option such as `--key` is not included.
+  // The token that was found may be only a part of the secret value. So extend the match to further dot-separated parts
+  // that hold a token, as in a JWT, to Base64 padding, and to adjacent word characters. An option such as `--key` is
+  // not included.
   const part = String.raw`(?:(?<![\w+-])\w[\w+-]*)?${anyToken}[\w+-]*`;
   const value = new RegExp(String.raw`${part}(?:\.${part})*={0,2}`, 'g');
   const redact = (argument: string): string =>

@@ -1,6 +1,7 @@
 // Decides whether the plugin may suggest temporary monitor mode for a workload whose shells are denied since a new
-// version was deployed. Monitor mode reveals all shell commands of that version at once. In protect mode, the
-// application may crash at each denial, so every crash would reveal only one more command.
+// version was deployed. In monitor mode, that version keeps running, so each shell command that it runs can be
+// recorded. In protect mode, the application may crash at each denial, so every crash would reveal only one more
+// command.
 import { isTrial, managerOf } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
@@ -37,7 +38,7 @@ export interface WorkloadHistory {
 }
 
 /**
- * Takes the violation of a denied shell, and returns its workload if the following repair would work. First the user
+ * Takes the violation of a denied shell, and returns its workload if the following repair may work. First the user
  * switches the workload to monitor mode for a while, in this policy only. Then the user runs `policy allow
  * --from-violations -A`.
  *
@@ -65,9 +66,9 @@ export function findBlockedWorkload(advice: Advice<ViolationRecord>): BlockedWor
 
 /**
  * Whether the denials in a workload began with a new version of that workload. Two things must hold. The first denial
- * came within an hour after the workload or one of its revisions was created, and no pod from before then has a denial.
- * Acknowledged denials count too, unless they ended over an hour before the first unacknowledged denial. This function
- * compares only times, so it does not prove that the new version is the cause.
+ * came within an hour after the workload or one of its revisions was created, and no existing pod from before then has
+ * a denial. Acknowledged denials count too, unless they ended over an hour before the first unacknowledged denial. This
+ * function compares only times, so it does not prove that the new version is the cause.
  */
 export function beganWithRelease(
   { active, acknowledged }: BlockedWorkload,

@@ -11,7 +11,7 @@ const PART = `(${AMOUNT})(${Object.keys(UNIT_MS).join('|')})`;
 const DURATION = new RegExp(`^(?:${PART})+$`);
 const PARTS = new RegExp(PART, 'g');
 
-/** Parses `90s`, `1h30m` or `2d` to milliseconds. Undefined for any other text. */
+/** Parses a duration such as `90s`, `1h30m` or `2d` to milliseconds. Undefined if the text is not a duration. */
 export function parseDuration(text: string): number | undefined {
   if (!DURATION.test(text)) return undefined;
   let sum = 0;

@@ -2,7 +2,8 @@ import { deleteExpired, setNewest } from './bounded-map.ts';
 
 /**
  * Decides which lines of a recurring log message are written, so that the message cannot flood the log. The first line
- * with a key is written, and further lines with that key are only counted until the interval has passed.
+ * with a key is written, and further lines with that key and the same `detail` are only counted until the interval has
+ * passed.
  */
 export class RepeatFilter {
   readonly #intervalMs: number;

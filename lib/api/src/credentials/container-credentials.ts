@@ -111,7 +111,10 @@ function isOrdinaryWord(value: string): boolean {
   return value.length < MIN_VALUE_BYTES || SHORT_WORD.test(value);
 }
 
-/** Returns the index at which a truncated argument ends with the beginning of `value`, or undefined if it does not. */
+/**
+ * Returns the index at which a truncated argument ends with the first {@link MIN_CUT_BYTES} or more bytes of `value`,
+ * or undefined if it does not.
+ */
 function findCutValue(text: string, value: string): number | undefined {
   const start = value.slice(0, MIN_CUT_BYTES);
   for (let at = text.indexOf(start, text.length - value.length); at >= 0; at = text.indexOf(start, at + 1)) {

@@ -1,7 +1,7 @@
 // Selects the environment variables of a container that could hold a credential, and copies them for a later search.
 // This runs on a tenant's input while the container runtime waits, so it makes only quick tests, which drop short
-// values, `PATH` and the addresses of Services. It compares bytes, because creating a string for each variable would
-// take several times as long.
+// values, `PATH` and the addresses of Services. It compares bytes, because creating a string for each variable would be
+// slower.
 import { ContainerCredentials, MAX_VARIABLE_BYTES, MIN_VALUE_BYTES } from './container-credentials.ts';
 
 /**

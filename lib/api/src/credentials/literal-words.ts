@@ -31,7 +31,7 @@ export interface WordList {
   readonly words: LiteralWord[];
   /**
    * Whether the words form a command. They do not if they are the target of a redirection or a comment, or if they
-   * follow shell syntax that `readLiteralWords` cannot parse, such as a here-document.
+   * begin after shell syntax that `readLiteralWords` cannot parse, such as a here-document.
    */
   isCommand: boolean;
   /**
@@ -219,8 +219,8 @@ class WordReader {
   }
 
   /**
-   * Returns the commands whose output goes into the pipe at this position: the last command, or all commands of a group
-   * `{ ...; }` that has just ended.
+   * Returns the commands whose output goes into the pipe at this position: the last command, or the commands of a group
+   * `{ ...; }` that has just ended. With nested groups, the commands before the last `{` are missed.
    */
   #findWriters(): WordList[] {
     const { list } = this.#level;
