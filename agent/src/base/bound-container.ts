@@ -1,7 +1,7 @@
 // Describes a container of this node and its policies, in the form that all parts of the agent share.
 //
-// The eBPF program finds a container in the BPF map `containers`. The container has one entry
-// there for each of its policies, and the code calls the index of such an entry a "slot".
+// The eBPF program finds a container in the BPF map `containers`. The container has one entry there for each policy
+// that the kernel enforces on it, and the code calls the index of such an entry a "slot".
 
 import type { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
 import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
@@ -13,11 +13,11 @@ import type { PodWorkload, Workload } from '@runtime-enforcer/api/resources/work
 /**
  * The states in which a container can be.
  * - `enforced`: the kernel checks the container's execs against each of its policies.
- * - `learning`: the container has no policy, and its execs are recorded for a proposal.
+ * - `learning`: the container has no policy, and its execs are reported to the agent for learning.
  * - `unbound`: execs are neither checked nor recorded.
  * - `waiting`: one of the container's policies is not loaded yet. Its other policies are enforced.
- * - `refused`: the agent refused the container's start. If the runtime starts the container anyway, all execs are
- *   denied until the policy is loaded.
+ * - `refused`: the agent refused the container's start. If the runtime starts the container anyway, its execs are
+ *   denied until its policies are loaded, unless `agent override` is in effect.
  * - `notEnforceable`: the container has a policy that the agent cannot enforce. For example, the container runs on a
  *   separate kernel, its files cannot be compared with its image, or binding it has failed so far.
  */
@@ -31,7 +31,7 @@ export const CONTAINER_STATES = [
 ] as const;
 export type ContainerState = (typeof CONTAINER_STATES)[number];
 
-/** What the agent knows about a container from the runtime and from the node. Tenants control all of the strings. */
+/** What the agent knows about a container from the runtime and from the node. Tenants control many of the strings. */
 export interface ContainerFacts {
   readonly containerId: string;
   readonly containerName: string;
@@ -100,7 +100,7 @@ export interface ContainerPolicy {
   readonly slot: number;
   /**
    * A number that grows each time the index `slot` of the `containers` map is given out again. An index is reused after
-   * its container has ended, so only `slot` and `generation` together identify one policy of one container.
+   * its entry has been released, so only `slot` and `generation` together identify one policy of one container.
    */
   readonly generation: number;
   /** The index of the container's rules in the `policies` map, or 0 if there are none. */
@@ -114,9 +114,9 @@ export interface ContainerPolicy {
 }
 
 /**
- * A container on this node, with its state and its policies. The BPF map `containers` has one entry for each policy of
- * the container, and `slot` is the index of the first entry. A container also has an entry if its programs are only
- * being learned, or if the agent has refused to let it start.
+ * A container on this node, with its state and its policies. The BPF map `containers` has one entry for each enforced
+ * policy of the container, and `slot` is the index of the first entry. A container also has an entry if its programs
+ * are only being learned, or if the agent has refused to let it start.
  */
 export interface BoundContainer
   extends ContainerFacts, Pick<ContainerPolicy, 'slot' | 'generation' | 'policyId'> {

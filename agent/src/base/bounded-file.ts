@@ -20,8 +20,7 @@ export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): 
     const stats = await handle.stat();
     if (!stats.isFile()) return { ok: false, problem: 'it is not a regular file' };
     const content = await readUpTo(handle, stats.size, maxBytes);
-    // Suggest splitting only for YAML files, which users write. They cannot split a file in which the agent stores its
-    // state.
+    // Suggest splitting only for YAML files. A user cannot split a file in which the agent stores its state.
     const remedy = maxBytes === MAX_YAML_BYTES ? '; split it' : '';
     if (content === undefined) return { ok: false, problem: `it has more than ${maxBytes} bytes${remedy}` };
     return { ok: true, content };

@@ -1,6 +1,6 @@
 // Decides which state of each policy the agent reports to the controller. A change is in force only when the
-// allow-lists are loaded and the running containers are bound to them, so the previous state is reported until both are
-// done.
+// allow-lists are loaded and the running containers are bound to them, so the previous state is reported until the
+// agent has tried to do both.
 
 import { isImplicit, type NamespacePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_DIGEST_BYTES, rolesOf, selectedKeys } from '@runtime-enforcer/api/policy/policy-digest';
@@ -48,7 +48,7 @@ export function createConfirmedPolicies(parts: {
   const changing = new Map<string, number>();
   /**
    * For each namespace, the policies that apply there without a pod label, such as its default. A policy is recorded
-   * here only once the running containers are bound to it.
+   * here only once the agent has tried to load it and to bind the running containers to it.
    */
   const bound = new Map<string, NamespacePolicies>();
 

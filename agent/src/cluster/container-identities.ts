@@ -26,8 +26,8 @@ const STORE_DELAY_MS = 500;
  */
 const FIRST_READ_MS = 500;
 /**
- * How long the agent remembers a pod none of whose containers is bound. Such a pod may still get a container, for
- * example when its image has been downloaded or when a crashed container restarts.
+ * The time after which the agent may forget a pod none of whose containers is bound. Such a pod may still get a
+ * container, for example when its image has been downloaded or when a crashed container restarts.
  */
 const UNUSED_MS = 600_000;
 
@@ -72,9 +72,9 @@ export class ContainerIdentities implements IdentitySource {
   constructor(options: ContainerIdentitiesOptions) {
     this.#options = options;
     this.#pods = options.pods;
-    // The event `read` means that a pod has been read from the API server, and `#onRead` then binds all its containers
-    // again. Do not await that. A starting container waits for the read, and would then also wait for the other
-    // containers.
+    // The event `read` means that a pod has been read from the API server, and `#onRead` then binds its containers
+    // again where necessary. Do not await that. A starting container waits for the read, and would then also wait for
+    // the other containers.
     this.#pods.on('read', (pod) => void this.#onRead(pod));
     this.#pods.on('readFailed', (pod, error) => this.#onReadFailure(pod, error));
     this.#stores = createWorkQueue({ process: () => this.#store(), onFailure: () => undefined });
@@ -140,10 +140,10 @@ export class ContainerIdentities implements IdentitySource {
   }
 
   /**
-   * Makes sure that the workloads and images of a namespace's running containers are known before a policy with
-   * exceptions is applied. A container may start before its pod has been read, if no policy needs that yet. This method
-   * waits briefly for such pods, and has their containers bound again. It resolves with whether there were any such
-   * pods, and never rejects.
+   * Tries to find the workloads and images of a namespace's running containers before a policy with exceptions is
+   * applied. A container may start before its pod has been read, if no policy needs that yet. This method waits briefly
+   * for such pods, and has their containers bound again. It resolves with whether there were any such pods, and never
+   * rejects.
    */
   async identifyFor(policy: WorkloadPolicy): Promise<boolean> {
     if (!needsIdentities(policy)) return false;

@@ -2,8 +2,8 @@
 //
 // Asking for the DaemonSet at exit can be too late, because uninstalling also deletes the agent's permissions. A watch
 // that is already open keeps working. But a watch of the DaemonSet would send each step of a rollout to every node. So
-// the agent watches its Service, which a rollout does not change and Helm deletes first. It watches the DaemonSet only
-// once that Service is missing or deleted, or the API server has forbidden the watch of the Service.
+// the agent watches its Service, which changes rarely and which Helm deletes before the DaemonSet. It watches the
+// DaemonSet only once that Service is missing or deleted, or the API server has forbidden the watch of the Service.
 //
 // Answers and events can be late, and can arrive in any order. A missing answer alone never counts as a deletion.
 

@@ -4,8 +4,9 @@
 //
 // 1. `watching`: the previous agent still binds the containers. This agent answers at once, and only keeps a list.
 // 2. `draining`: protected containers have been starting for a minute without a pause. This agent refuses new ones.
-// 3. `holding`: no protected container is starting, and the node changes hands. This agent delays its answers to
-//    creations and starts. When an answer is due, it refuses a protected container and lets every other one pass.
+// 3. `holding`: the node changes hands, normally while no protected container is starting. This agent delays its
+//    answers to creations and starts. When an answer is due, it refuses a protected container and lets every other one
+//    pass.
 // 4. `adopted`: this agent owns the node. Its usual handlers get the list, the delayed events and all later events.
 //
 // Where possible, a protected container is refused at its creation, which the kubelet retries. A refused start would
@@ -108,7 +109,7 @@ export class HandoverConnection {
 
   /**
    * The NRI handlers that bind containers to policies. The field is set once this agent has taken over from the
-   * previous agent. From then on, every event of the runtime is forwarded to these handlers.
+   * previous agent. From then on, the runtime's events are forwarded to these handlers.
    */
   #owner: NriHandlers | undefined;
   /**
@@ -131,8 +132,8 @@ export class HandoverConnection {
 
   /**
    * Connects to the runtime, and waits until none of the starting containers is one that must not start unchecked, but
-   * no longer than `watchMs` plus `drainMs` after connecting. Then it begins to delay the runtime's events, so that
-   * this agent can safely take over from the running agent. Call it once. It never rejects.
+   * no longer than `watchMs` plus `drainMs` after the latest connection. Then it begins to delay the runtime's events,
+   * so that this agent can safely take over from the running agent. Call it once. It never rejects.
    * @param owned aborts when this agent has the node's lock or has stopped trying to get it. The wait then ends.
    */
   async holdWhenQuiet(owned: AbortSignal): Promise<void> {

@@ -1,6 +1,6 @@
 // Records when the init containers of the node's pods ran, which `initFiles: Allow` needs. It does so for every pod,
-// because a policy can be created after the pod. The times are stored beside the violation log, where they survive a
-// reboot.
+// because a policy can be created after the pod. The times are stored in the directory of `--journal-dir` if that is
+// set, so that they survive a reboot.
 
 import { uptime } from 'node:os';
 import type { InitTimes } from '@runtime-enforcer/api/policy/init-runs';
@@ -24,8 +24,9 @@ const STORE_DELAY_MS = 500;
 const READ_PAUSES_MS = [100, 200, 400, 800, 1_500, 3_000, 6_000, 15_000, 30_000, 60_000, 120_000, 300_000];
 const READS = { concurrency: 8, slowMs: 500, backOff: { baseMs: 500, maxMs: 30_000, jitter: 1 } };
 /**
- * How long the agent remembers the init container times of a pod that has no container at present. The time is long
- * because after a reboot, a pod's containers may start only when its volumes and its network are ready.
+ * How long the agent remembers the init container times of a pod that has no container at present, unless there are
+ * more than {@link MAX_UNUSED_PODS} such pods. The time is long because after a reboot, a pod's containers may start
+ * only when its volumes and its network are ready.
  */
 const UNUSED_MS = 3_600_000;
 const MAX_UNUSED_PODS = 512;

@@ -49,7 +49,7 @@ export interface ListedPolicy {
   readonly roles: readonly ImplicitRole[];
   /**
    * When the policy was created. If several policies ask for the same role, such as the namespace's default, the oldest
-   * one applies. The field is therefore set only if `roles` is not empty.
+   * valid one applies. The field is therefore set only if `roles` is not empty.
    */
   readonly createdAt: string | undefined;
   /** The name of the workload for which the policy was made. */
@@ -100,7 +100,7 @@ export const POLICY_ROWS: TableView = {
 
 /**
  * Converts a policy from the API server, whether it is whole or has only the table columns. A whole policy is parsed at
- * once, because the raw object takes several times the memory. Returns `cached` if nothing relevant has changed.
+ * once, because the raw object takes more memory. Returns `cached` if nothing relevant has changed.
  */
 export function* toListedPolicy(
   object: KubeObject,

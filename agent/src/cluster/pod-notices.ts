@@ -154,8 +154,8 @@ export function createPodNotices(parts: {
     },
     boundLate(container, unchecked) {
       if (container.state !== 'enforced') return;
-      // If the container started unchecked, first try a separate, larger rate limit. This Event is the only one that
-      // reports such a start, so it should not be dropped, and a reboot of the node causes many of them at once.
+      // If the container started unchecked, first try a separate, larger rate limit. This Event may be the only one
+      // that reports such a start, so it should not be dropped, and a reboot of the node causes many of them at once.
       const isOwed = unchecked !== undefined && uncheckedStarts.take(performance.now());
       if (!isOwed && !takeToken(container)) return;
       renewAt.delete(container.containerId);

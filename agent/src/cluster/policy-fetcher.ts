@@ -32,8 +32,8 @@ interface PolicyFetcherParts {
   readonly client: ApiClient;
   readonly share: PathSharing;
   /**
-   * Returns the request for a policy, or undefined if the node does not need the policy or already has its current
-   * version.
+   * Returns the request for a policy, or undefined if no request is needed, for example because the agent already has
+   * the policy's current version.
    */
   readonly requestFor: (key: string) => PolicyRequest | undefined;
   /**
@@ -87,8 +87,8 @@ export class PolicyFetcher {
   }
 
   /**
-   * Sends one request for a policy, without retries. Returns undefined if the policy does not exist, and rejects if the
-   * request fails.
+   * Requests a policy at once, without the queue and its retries. Returns undefined if the policy does not exist, and
+   * rejects if the request fails.
    */
   async get(
     { namespace, name }: PolicyIdentity,

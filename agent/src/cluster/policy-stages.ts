@@ -8,9 +8,9 @@ import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules
 import { isSameVersion, type ListedPolicy } from './listed-policy.ts';
 
 export type PolicyStage =
-  /** The agent has not fetched the policy, and knows at most the few columns that the watch delivers. */
+  /** The agent holds no copy of the policy, and knows at most the few columns that the watch delivers. */
   | { readonly name: 'idle' }
-  /** The node needs the policy, but every attempt to fetch it from the API server has failed so far. */
+  /** The node needs the policy, but fetching it from the API server has failed or is taking too long. */
   | { readonly name: 'failed'; readonly mode: PolicyMode; readonly problem: string }
   /**
    * The agent has fetched the policy from the API server. That copy is up to date as long as the agent's watch of all
@@ -19,7 +19,7 @@ export type PolicyStage =
   | { readonly name: 'fetched'; readonly policy: ListedPolicy }
   /**
    * The agent has fetched a version of the policy that its watch of all policies has not shown yet. The fetched copy
-   * counts as up to date until the watch reports the policy's next change.
+   * counts as up to date until the watch reports the policy's next change or lists all policies again.
    */
   | { readonly name: 'ahead'; readonly policy: ListedPolicy; readonly row: ListedPolicy | undefined }
   /**

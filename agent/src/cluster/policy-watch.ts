@@ -599,8 +599,8 @@ export class PolicyWatch implements PolicySource {
 }
 
 /**
- * Returns the state that the agent reports to the controller for a policy that this node does not need. The agent has
- * not loaded the policy, so the state only says which version the agent has seen.
+ * Returns the state that the agent reports to the controller for a policy that it has not fetched, usually because this
+ * node does not need the policy. The state only says which version the agent has seen.
  */
 function toRevisionState(row: ListedPolicy): PolicyState {
   return { state: 'ready', mode: row.mode, paths: 0, digest: '', revision: toRevision(row) };

@@ -1,4 +1,5 @@
-// Decides the order in which the agent fetches policies from the API server.
+// Decides the order in which the agent fetches policies from the API server. Direct calls of `PolicyFetcher.get` bypass
+// this order and its limits.
 //
 // A request is urgent if a container waits for the policy, and is then sent at once, up to a limit for each namespace.
 // All other requests run in the background, a few at a time. Namespaces take turns, with one background request each.
@@ -7,8 +8,7 @@
 
 /**
  * The largest number of background requests for policies that run at once. A request that has taken longer than
- * `SLOW_MS` no longer counts. Each request needs its own connection, and the handshake costs the API server more than
- * the request does.
+ * `SLOW_MS` no longer counts. Each open request occupies one connection to the API server.
  */
 const MAX_PROMPT = 4;
 const SLOW_MS = 500;

@@ -13,7 +13,10 @@ const MARKS = {
   unknown: 'unknown',
 } as const satisfies Record<CheckedProperty['state'], string>;
 
-/** Implements `agent check`: checks whether this node can run the agent, and returns the report. Changes nothing. */
+/**
+ * Implements `agent check`: checks whether this node can run the agent, and returns the report. It loads test programs
+ * into the kernel for a moment, but makes no lasting change.
+ */
 export async function checkNode(
   nriSocketPath: string,
   format: 'text' | 'json',

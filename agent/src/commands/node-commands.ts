@@ -6,7 +6,10 @@ import { BPF_FS, isBpfFs } from '../kernel/load/node-facts.ts';
 import { removeReleaseFile, writeReleaseFile } from '../node/release-file.ts';
 import { requestStatus } from '../node/status-socket.ts';
 
-/** Implements `agent release`: ends all enforcement on this node until `agent resume`. Returns the text to print. */
+/**
+ * Implements `agent release`: ends all enforcement on this node, and writes a file that tells agents to leave it off
+ * until `agent resume`. Returns the text to print.
+ */
 export async function release(stateDirectory: string): Promise<string> {
   // First write the file that tells agents to leave enforcement off. Otherwise an agent that starts just now could turn
   // it on again. If the write fails, remove the eBPF programs anyway.

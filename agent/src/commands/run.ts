@@ -22,8 +22,8 @@ const START_V8_FLAGS = [
   // Grow the heap slowly, because the memory that it takes while policies load stays resident.
   '--semi-space-growth-factor=1',
   '--heap-growing-percent=50',
-  // Optimize only code that runs very often. The optimizing compilers take time and 5 MiB of memory, which code that
-  // runs only at startup does not justify.
+  // Optimize only code that runs very often. The optimizing compilers take time and memory, which code that runs only
+  // at startup does not justify.
   '--invocation-count-for-turbofan=30000',
   '--invocation-count-for-maglev=2500',
   '--no-use-osr',
@@ -39,8 +39,8 @@ const START_V8_FLAGS = [
  */
 const READY_V8_FLAGS = '--use-osr';
 /**
- * The V8 flag that is set once all policies are loaded, which on a slow node is after the agent is ready. It makes full
- * garbage collections rarer, because they delay container starts.
+ * The V8 flag that is set once the agent has tried to load its first policies, which on a slow node can be after the
+ * agent is ready. It makes full garbage collections rarer, because they delay container starts.
  */
 const LOADED_V8_FLAGS = '--heap-growing-percent=100';
 

@@ -1,6 +1,6 @@
-// Holds the containers that the agent knows, each with its state, its policies and its entries in the BPF maps. `apply`
-// is the only way to change a container: it gets the next state from `transition`, writes the new map entries, and then
-// releases the previous ones. All changes are synchronous.
+// Holds the containers that the agent knows, each with its state, its policies and its entries in the BPF maps. Only
+// `apply` and `remove` change a container. `apply` gets the next state from `transition`, writes the new map entries,
+// and then releases the previous ones. The writes are synchronous, but released entries are freed later.
 
 import { isCanary } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -61,8 +61,8 @@ export class BindingTable {
   /** The known containers, by container ID. */
   readonly #tracked = new Map<string, TrackedContainer>();
   /**
-   * For each entry of the `containers` map, by {@link slotKey}, the container that uses or last used the entry. The
-   * kernel's records name only the entry, so this map traces them to their container.
+   * The container of each current or recently released entry of the `containers` map, by {@link slotKey}. The kernel's
+   * records name only the entry, so this map traces them to their container.
    */
   readonly #bySlot = new Map<string, BoundContainer>();
   /**
@@ -192,9 +192,9 @@ export class BindingTable {
     const container = toBoundContainer(facts, binding, slot);
     const tracked = { ...binding, policies, facts, slot, container };
     this.#tracked.set(facts.containerId, tracked);
-    // The kernel reports an exec only with the index of a map entry, so remember which container each entry belongs to.
-    // An entry from the previous agent is left out if its policy no longer exists, because its violations could not be
-    // assigned to any policy.
+    // The kernel reports an exec with the index and the generation of a map entry, so remember which container each
+    // entry belongs to. An entry from the previous agent is left out if the agent cannot name its policy, because its
+    // violations could not be assigned to any policy.
     const hasSlotWithoutPolicy = slot?.policyId === 0 || binding.state === 'refused';
     const reporting = hasSlotWithoutPolicy ? [container] : container.policies;
     for (const each of reporting) if (each.slot !== 0) this.#bySlot.set(slotKey(each), container);

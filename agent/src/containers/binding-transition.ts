@@ -1,6 +1,5 @@
 // The state machine of one container. `transition` computes the container's next state and policies, and writes
-// nothing. Whatever restricts the container stays in force until its replacement is in the kernel. So an error never
-// leaves a container less restricted than it was.
+// nothing. If a policy fails to load or a binding fails, the container keeps the rules to which it holds a reference.
 
 import { isOwnRole, type ContainerPolicy, type ContainerState } from '../base/bound-container.ts';
 import type { RuleLookup, RuleReference } from '../policies/rule-reference.ts';
@@ -129,7 +128,7 @@ function bindTo(current: CurrentBinding, { policies: chosen, wasRefused }: Chose
   const policies = chosen.map((policy) => policyToBind(policy, chosen, inForce));
   const hasAllRules = policies.every(hasRule);
 
-  // A refused container stays refused until all its policies can be enforced.
+  // A refused container stays refused until all its policies are loaded, and those in protect mode can be enforced.
   const isRefused = current.state === 'refused' || (wasRefused && inForce.length === 0);
   const isObstructed = chosen.some(
     (each) => isProtecting(each) && findObstacle(each.rule, current.slot) !== undefined,

@@ -23,8 +23,9 @@ export interface CgroupTree {
   /** The version of cgroups on the node. With version 1, the agent uses the hierarchy of the memory controller. */
   readonly version: 1 | 2;
   /**
-   * The largest number of cgroup levels that may exist above `root` without being visible to the agent. It is 0 unless
-   * the node is itself a container, as with kind.
+   * The largest number of cgroup levels that may exist above `root` without being visible to the agent. It is 0 if
+   * `root` is the topmost cgroup. That is not so if the node is itself a container, as with kind, or if the agent sees
+   * only its own cgroup namespace.
    */
   readonly hiddenLevelsMax: number;
 }

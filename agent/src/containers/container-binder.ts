@@ -96,22 +96,23 @@ export interface ContainerBinder {
    */
   readonly implicit: ImplicitPolicies;
   /**
-   * Binds a container before its entrypoint runs. If one of its policies cannot be bound, the others are still
-   * enforced, and the call rejects with:
+   * Binds a container before its entrypoint runs. If one of its policies cannot be bound, the others are still bound
+   * where possible, and the call rejects with:
    * - a {@link PolicyNotReadyError} if the policy is not loaded into the kernel
    * - a NotEnforceableError if the policy is in protect mode and cannot be enforced on this container
    * - an AggregateError if several policies have such a problem
    *
    * It also rejects if the binding as a whole fails. `started` aborts when the container may already be running. If
-   * that happens before the BPF maps are written, the call writes nothing and rejects. Use {@link bindRunning} then.
+   * that happens before the BPF maps are written, the call rejects without binding the container. Use
+   * {@link bindRunning} then.
    */
   bind(pod: NriPodSandbox, container: NriContainer, started?: AbortSignal): Promise<BindResult>;
   /** Returns an error if the pod is already known to run on a separate kernel. */
   sandboxError(pod: NriPodSandbox): SandboxedRuntimeError | undefined;
   /**
    * Makes the kernel deny all execs of a container whose start the agent has rejected, in case the runtime starts it
-   * anyway. The denial lasts until the container's policy can be enforced. A container whose policies are already
-   * enforced is not changed.
+   * anyway. The denial lasts until the container's policy can be enforced, and `agent override` suspends it. A
+   * container whose policies are already enforced is not changed.
    *
    * Resolves with false if the execs cannot be denied, for example because the kernel cannot identify the container or
    * a write to the BPF maps fails. The container may then run unchecked. The call never rejects, and it also does not

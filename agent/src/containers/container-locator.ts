@@ -67,7 +67,7 @@ export function createContainerLocator(
 
   /**
    * Finds a container's cgroup, first process and mount namespace. Returns undefined if the container needs no binding.
-   * Rejects with a {@link SandboxedRuntimeError} if the container runs on a separate kernel.
+   * Rejects with a {@link SandboxedRuntimeError} if the container appears to run on a separate kernel.
    */
   const locate = async (
     known: ContainerFacts,

@@ -1,5 +1,5 @@
 // Allocates and writes the entries of containers in the BPF maps. A "slot" is one entry of the `containers` map, and a
-// container has one slot for each of its policies. The writes are ordered so that the eBPF program never sees a
+// container has one slot for each enforced policy. The writes are ordered so that the eBPF program never sees a
 // half-written slot. A released slot is used again only after a grace period, when no exec can still be reading it.
 
 import type { ContainerFacts } from '../base/bound-container.ts';

@@ -28,8 +28,8 @@ import type { Slot } from './slot-entry.ts';
 
 export interface ConvergenceParts extends BindingTableParts {
   /**
-   * The cgroups that the previous agent had bound or refused. When this agent binds their containers, it does not
-   * report that they ran unchecked, because the kernel has been checking them all along.
+   * The cgroups that the previous agent had bound or refused. Their containers are not reported as bound late merely
+   * because they are new to this agent.
    */
   readonly boundBefore?: ReadonlyMap<bigint, PreviousCgroupState>;
 }
@@ -88,11 +88,11 @@ export class Convergence {
 
   /**
    * Makes the BPF maps hold the policies that a container should have, and records in `report` what has changed. If
-   * `started` has aborted, it writes nothing.
+   * `started` has aborted, it does not bind the container.
    *
-   * Errors are returned, not thrown. If the whole binding fails, the result is that error. Otherwise the result has one
-   * error for each policy that is not loaded, or that is in protect mode and cannot be enforced. If a retry may help,
-   * the container is marked with `isPending`.
+   * Errors in finding or binding the container are returned, not thrown. If the whole binding fails, the result is that
+   * error. Otherwise the result has one error for each policy that is not loaded, or that is in protect mode and cannot
+   * be enforced. If a retry may help, the container is marked with `isPending`.
    */
   async converge(
     reported: ContainerFacts,
@@ -151,9 +151,8 @@ export class Convergence {
       if (known !== undefined && isSandboxed(known))
         return { kind: 'sandboxed', problem: known.problem ?? '' };
       if (known !== undefined && (known.facts.cgroupId !== 0n || known.slot !== undefined)) {
-        // The agent already knows this container's cgroup and process, which never change, so it does not search again.
-        // But take the new labels. The known ones may have come from the API server, and the runtime's labels can
-        // differ.
+        // The agent already knows this container's cgroup or has a map entry for it, so it does not search again. But
+        // take the new labels. The known ones may have come from the API server, and the runtime's labels can differ.
         const { labels, workload, image, initTimes } = facts;
         const { credentials } = known.facts.credentials === 'unknown' ? facts : known.facts;
         return { kind: 'found', facts: { ...known.facts, labels, workload, image, initTimes, credentials } };
@@ -270,6 +269,6 @@ function isLate(policy: ContainerPolicy, replaced: TrackedContainer | undefined)
   );
   if (wasEnforced || replaced.state === 'refused') return false;
   // If the pod's label names the policy and the container did not have it before, an edit has just added rules for this
-  // container. That does not count as late, because the agent checks the running programs after every edit anyway.
+  // container. That does not count as late, because the agent checks the running programs after loading an edit anyway.
   return policy.role !== 'named' || replaced.policies.some(({ key }) => key === policy.key);
 }

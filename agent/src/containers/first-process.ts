@@ -9,8 +9,8 @@ import { isProcessPresent } from './sandboxed-runtime.ts';
 import { isGone, PF_FORKNOEXEC, processesBelow } from './running-programs.ts';
 
 /**
- * The largest number of cgroups that are searched for a container's first process. Child cgroups must be searched too,
- * because crun creates one with the systemd driver.
+ * The largest number of cgroups that are searched for the first process of a starting container. Child cgroups must be
+ * searched too, because crun creates one with the systemd driver.
  */
 const STARTING_CGROUPS_MAX = 16;
 /**
@@ -37,7 +37,7 @@ export interface ContainerProcess {
 /**
  * Finds the first process of a starting container in its cgroup or a child cgroup, and throws if it is not there. It
  * reads `cgroup.procs`, because /proc/PID/cgroup depends on the reader's cgroup namespace. It is synchronous because
- * the runtime is waiting, and asynchronous reads of these in-memory files take ten times as long.
+ * the runtime is waiting, and asynchronous reads of these in-memory files are slower.
  * @param pid the process that the runtime reports, or 0 if it reports none
  */
 export function findStartingProcess(directory: string, pid: number): ContainerProcess {
