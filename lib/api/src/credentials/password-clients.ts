@@ -48,8 +48,8 @@ const CLIENTS: readonly Client[] = [
 export const CLIENT_NAMES = CLIENTS.map(({ name }) => name.source.slice(1, -1)).join('|');
 const ANY_CLIENT = new RegExp(`^(?:${CLIENT_NAMES})$`);
 /**
- * Matches ssh and related programs. Their option `-p` is never a password, even in `sshpass ssh -p 22`. Their first
- * operand is a host, which must not be mistaken for a client program if it has a name such as `mysql`.
+ * Matches ssh and related programs. Their option `-p` is never a password, even in `sshpass ssh -p 22`. The word after
+ * the program can be a host, which must not be mistaken for a client program if it has a name such as `mysql`.
  */
 const REMOTE_SHELL = /^(?:autossh|rsync|scp|sftp|ssh|ssh-copy-id)$/;
 const HOST_OR_USER_OPTION = /^(?:-[dhHuU]|--host)$/;

@@ -9,8 +9,8 @@ export interface PipedText {
   /** The indexes of the words that the command prints. */
   readonly indexes: readonly number[];
   /**
-   * The index of the word that is `printf`'s format. It is set only if the format adds text of its own to the output,
-   * as in `printf 'ls %s' DIR`.
+   * The index of the word that is `printf`'s format. It is set only if arguments follow and the format is more than a
+   * single `%s` or `%b` with an optional `\n`, as in `printf 'ls %s' DIR`.
    */
   readonly formatAt?: number;
   /** The words of each command that receives the output, either later in the pipeline or through `$(...)`. */

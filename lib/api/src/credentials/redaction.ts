@@ -208,7 +208,7 @@ function findRoles(words: readonly string[]): Role[] {
   return roles;
 }
 
-/** Returns, for each word of a command, which characters to hide, or undefined if the word has no credential. */
+/** Returns, for each word of a command, which characters to hide, or undefined if no credential is found in it. */
 function maskWords(
   words: readonly string[],
   roles: readonly Role[],

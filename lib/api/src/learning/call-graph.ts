@@ -143,8 +143,9 @@ export function commandsStarting(path: ExecutablePath, handlers: Handlers, paths
 }
 
 /**
- * Removes the calls that only a person with `kubectl exec` can have caused. The kernel cannot distinguish a probe from
- * `kubectl exec`, so a call stays if any probe or hook may have led to it.
+ * Removes the calls that seem to come from a person with `kubectl exec`. The kernel cannot distinguish a probe from
+ * `kubectl exec`, so a call stays if a probe or a hook in `handlers` may have led to it. The calls of a probe that
+ * `handlers` lacks can be removed by mistake.
  */
 export function withoutPersonalCalls(calls: readonly Call[], handlers: Handlers): Call[] {
   const outside = calls.filter((call) => call.outside === true);

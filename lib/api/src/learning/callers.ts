@@ -17,8 +17,8 @@ import { programsOfCommand } from './hook-command.ts';
 
 /**
  * The value that learning stores as a program's caller if the kernel reported no caller, if a policy cannot list the
- * caller's path, or if the program has too many callers. In all three cases, this value replaces all callers of that
- * program except the container runtime.
+ * caller's path, or if the program's callers and their shell commands exceed a size limit. In all three cases, this
+ * value replaces all callers of that program except the container runtime.
  */
 export const UNKNOWN_CALLER = 'Unknown';
 

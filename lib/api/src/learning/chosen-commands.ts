@@ -50,8 +50,8 @@ export function readChosenCommands(annotations: ReadonlyMap<string, string>): re
 }
 
 /**
- * Whether the application itself made a call, rather than a script, a wrapper, a probe or `kubectl exec`. Only the
- * application's calls need a listed shell command.
+ * Whether a call counts as made by the application. That is assumed if the caller's path is known, the caller is not a
+ * shell, a wrapper or a `.sh` script, and the call does not come from a probe, a hook or `kubectl exec`.
  */
 export function isApplicationCall({ caller, outside }: ObservedCaller): boolean {
   return caller.startsWith('/') && outside !== true && !isLauncher(caller);

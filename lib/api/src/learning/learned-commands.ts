@@ -44,7 +44,9 @@ interface CommandsOfCaller {
 
 type Offers = readonly CommandSuggestion<SeenCommand>[];
 
-/** Caches the suggested rules for each caller, because every step of a review needs them for the same observations. */
+/**
+ * Caches the suggested rules for each caller, because several steps of a review need them for the same observations.
+ */
 const known = new WeakMap<readonly ObservedShellStart[], ReadonlyMap<string, Offers>>();
 const redactedObservations = new WeakMap<Observation, Observation>();
 

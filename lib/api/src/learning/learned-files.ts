@@ -73,9 +73,8 @@ export function loadKey(file: LoadedFile): string | undefined {
 }
 
 /**
- * Merges lists of loaded files, such as libraries. If one path or pattern in a policy would allow several files, only
- * one of them is kept. Unless a size limit is reached, the result depends neither on the order of the input nor on
- * duplicates.
+ * Merges lists of loaded files, such as libraries. If several files have the same {@link loadKey}, only one of them is
+ * kept. Unless a size limit is reached, the result depends neither on the order of the input nor on duplicates.
  */
 export function mergeLoads(all: readonly ObservedLoads[]): ObservedLoads {
   const sorted = all
@@ -111,9 +110,9 @@ export function loadsOf(observations: readonly Observation[]): ObservedLoads {
 
 /**
  * Extends a container's rules so that they allow the learned files that are not from the image. Such files are added to
- * lists such as `allowedDrift` and `allowedLibraries`. A file with a generated name is added as a pattern. Two kinds of
- * files are not added: those that {@link findStrayFiles} returns under `drift: Deny`, and libraries that only a pattern
- * for their whole directory could allow.
+ * lists such as `allowedDrift` and `allowedLibraries`. A file with a generated name is added as a pattern. Some files
+ * are not added, such as programs that the rules do not list, the files that {@link findStrayFiles} returns under
+ * `drift: Deny`, and files for which no suitable path or pattern exists.
  * @param observations the observations of that container
  */
 export function withLearnedFiles(
@@ -154,7 +153,7 @@ export function groupByEntry(
 /**
  * Returns the files that a container wrote and ran only once, long after it started. A program that an attacker dropped
  * looks like that, while a script that the image copies at startup does not. Files whose generated names match one
- * pattern count as one file that ran several times.
+ * pattern count as one file that ran several times. A file for which {@link entryOf} has no result is left out.
  * @param observations the observations of one container
  */
 export function findStrayFiles(observations: readonly Observation[]): readonly Observation[] {
@@ -220,8 +219,8 @@ function settingsFor(file: LoadedFile, rules: ExecutableRules): Settings {
 }
 
 /**
- * Whether a library can be allowed only by a pattern for its whole directory. Promotion never adds such a pattern by
- * itself. It warns that the library will be denied, and leaves the decision to the user.
+ * Whether {@link findLibraryEntries} suggests no `own` entry for a library, for example because its whole name is
+ * generated. Promotion then adds no entry for that library, and leaves the decision to the user.
  */
 function needsDirectory(file: LoadedFile): boolean {
   const path = listablePath({ executablePath: file.path });

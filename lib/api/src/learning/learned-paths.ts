@@ -94,7 +94,7 @@ export const FULL = {
     `or ${MAX_CONTAINERS} containers. Add the missing executables manually.`,
 } as const;
 
-/** Creates a proposal without paths. Its owner reference has only a kind and a name, and the webhook adds the rest. */
+/** Creates a proposal without paths. If `owner` is given, the owner reference has only a kind and a name. */
 export function createEmptyProposal(
   name: string,
   namespace: string,

@@ -110,7 +110,7 @@ function isStartSeen(observations: readonly Observation[]): boolean {
 }
 
 /**
- * Returns the programs of a container's probes and hooks that its rules do not allow.
+ * Returns the programs of a container's probes and hooks that `allowed` and `allowedPatterns` are not known to cover.
  * @param declared the programs that the pod spec names. It is undefined for a container that is not in the pod spec,
  * such as an injected sidecar. The programs that agents have `reported` are then checked instead.
  */
@@ -149,7 +149,8 @@ const CLOCK_SKEW_MS = 60_000;
 
 /**
  * Returns the listed paths that have not been started since `sinceMs`. These paths never count as unused: those that a
- * running pod needed at startup or was found running, those of probes and hooks, and those without an observation.
+ * running pod needed at startup or was found running, those that agents found named in a probe or a hook, and those
+ * without an observation.
  */
 export function unusedPaths(
   proposal: WorkloadPolicyProposal,

@@ -14,8 +14,8 @@ const MAX_TEXT_BYTES = 4 * 1024;
 const MAX_BYTES = 5 * 1024;
 /**
  * Limits that make a `CommandSample` keep one example of shell commands that differ only in a value, such as
- * `gzip a.log` and `gzip b.log`. A further example is kept only if it changes the suggested rule. The number of
- * commands is unlimited, because `MAX_TEXT_BYTES` already bounds the result.
+ * `gzip a.log` and `gzip b.log`. A further example is kept only if it changes what is known about the values. The
+ * number of commands is unlimited, because `MAX_TEXT_BYTES` already bounds the result.
  */
 const NEEDED = { ofOneShape: 1, regular: Infinity, additions: Infinity, all: Infinity };
 const EVIDENCE = { ...NEEDED, ofOneShape: SAMPLE_OF_SHAPE };
@@ -34,7 +34,7 @@ export function toShellStarts(path: string, call: ObservedCaller, time: string):
 
 /**
  * Merges the samples of shell commands that agents report during learning. A command is dropped if the sample already
- * has `SAMPLE_OF_SHAPE` similar commands, and the command would not change the rule that is suggested for them. If a
+ * has `SAMPLE_OF_SHAPE` similar commands, and the command would not change what is known about their values. If a
  * command exceeds the size limit, only its count is kept, in an entry that has no `command`.
  *
  * The same report can arrive twice. So counts from overlapping periods are not added up, and the result may be too low.
@@ -80,8 +80,8 @@ function rankTexts(starts: readonly ObservedShellStart[]): ObservedShellStart[] 
 }
 
 function toCommand({ command = [] }: ObservedShellStart) {
-  // The shell's real path is not needed. The kernel reports arguments only for calls that look like a shell's, such as
-  // `sh -c COMMAND`, so every recorded command can be parsed as one of `/bin/sh`.
+  // The shell's real path is not needed. During learning, the kernel reports arguments only for calls of the form
+  // `PROGRAM -c …` or `PROGRAM -s …`, so the recorded command is parsed as one of `/bin/sh`.
   return { executablePath: '/bin/sh', command, isCut: false };
 }
 

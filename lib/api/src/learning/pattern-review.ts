@@ -21,9 +21,9 @@ export interface ReviewedPattern {
 const READ_ONLY_VOLUMES = ['configMap', 'secret', 'projected', 'downwardAPI', 'image'];
 
 /**
- * Returns the risks of each pattern in the rules, and of each pattern that is suggested in place of listed paths. One
- * risk is that a pattern matches files in a writable directory. If `podSpec` is undefined, the container's volumes are
- * unknown, so only directories such as `/tmp` count as writable.
+ * Returns the risks of each pattern in `allowedPatterns`, and of each pattern that is suggested in place of listed
+ * paths. One risk is that a pattern matches files in a writable directory. If `podSpec` is undefined, the container's
+ * volumes are unknown, so only directories such as `/tmp` count as writable.
  */
 export function reviewPatterns(rules: RulesByContainer, podSpec?: unknown): readonly ReviewedPattern[] {
   return [...rules].flatMap(([containerName, { executables }]) => {

@@ -47,9 +47,9 @@ export function createProgramTree(facts: TreeFacts): ProgramTree {
   );
   const shown = new Set<Call>();
 
-  // Both the application and the start-up scripts may use the same shell. Under `--restrict`, the application may run
-  // only listed commands in it. So the tree shows the programs that those commands name under the application, and the
-  // shell's other children under start-up.
+  // Both the application and the start-up scripts may use the same shell. If `--restrict` moves that shell to
+  // `allowedInScripts`, the application may run only listed commands in it. So the tree shows the programs that those
+  // commands name under the application, and the shell's other children under start-up.
   const programs = [...programsOf(inside)];
   const ofCommands = new Set(
     inside.flatMap((call) =>

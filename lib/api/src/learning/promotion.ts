@@ -41,7 +41,7 @@ const NAME_HASH_CHARACTERS = 10;
 
 export interface PromotionFailure {
   readonly reason: PromotionFailureReason;
-  /** The cause and the remedy, in one line of at most 1,024 characters. */
+  /** A description of the failure, in one line of at most 1,024 characters. */
   readonly message: string;
 }
 

@@ -37,8 +37,8 @@ export function describeGaps({ startSeen, full, missingCommands }: ContainerCove
 }
 
 /**
- * Returns a warning for each container with a persistent volume. Learning may have missed the programs that such a
- * container runs only on an empty volume, or only on a filled one.
+ * Returns a warning for each container with a writable persistent volume. Learning may have missed the programs that
+ * such a container runs only on an empty volume, or only on a filled one.
  */
 export function volumeGaps(containers: readonly ContainerCoverage[]): readonly string[] {
   return containers

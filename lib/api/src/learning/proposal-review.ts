@@ -77,8 +77,8 @@ export function reviewProposal(
 }
 
 /**
- * Returns, for each container, the allowed paths that were only ever started through `kubectl exec`. A path is left out
- * if a probe or a hook may have started it.
+ * Returns, for each container, the allowed paths that seem to have been started only through `kubectl exec`. A path is
+ * left out if a probe or a hook in `podSpec` may have started it.
  */
 export function findSessionPaths(
   proposal: WorkloadPolicyProposal,

@@ -110,9 +110,9 @@ interface ContainerFacts {
 
 /**
  * Derives the rules of `--restrict` for each container of a proposal. The rules deny to the application the programs
- * that only start-up, probes and hooks need, and they limit `kubectl exec` to the listed commands. The learned execs of
- * allowed programs stay allowed, except:
- * - execs that can only have come from `kubectl exec`
+ * that only start-up, probes and hooks need, and they limit `kubectl exec` to the listed commands. Most learned execs
+ * of allowed programs stay allowed. The exceptions include:
+ * - execs that seem to have come from `kubectl exec`
  * - shell commands that `findings` reports as left out or denied
  * - files that are not from the image, and that {@link withLearnedFiles} does not add
  */
@@ -171,7 +171,8 @@ function deriveConditions(facts: ContainerFacts) {
   const { running, application, open, restricted } = division;
 
   // Select the calls in which a program that stays in `allowed` starts one that moves to `allowedInScripts`, such as a
-  // shell. The policy will allow these calls only with the commands that learning recorded.
+  // shell. The policy will allow these calls only with listed commands, which are derived from those that learning
+  // recorded.
   const hasTexts = ({ caller, path, commands }: Call) =>
     commands !== undefined && open.has(caller) && restricted.has(path);
   const receivers = findReceivers(graph, graph.calls.filter(hasTexts));
@@ -207,7 +208,8 @@ interface CallGraph {
   readonly calls: readonly Call[];
   readonly programs: ReadonlySet<ExecutablePath>;
   /**
-   * The programs that the container itself runs. Those that only probes, hooks or `kubectl exec` started are absent.
+   * The programs that the container itself runs. Those that only probes, hooks or `kubectl exec` started are absent,
+   * unless their caller is unknown.
    */
   readonly ownPrograms: ReadonlySet<ExecutablePath>;
 }
@@ -301,16 +303,16 @@ function findChangedFiles(observations: readonly Observation[]): ReadonlySet<str
 }
 
 /**
- * Returns the programs that the application's shell commands name, and all programs that those start. The values that
- * the application puts into a shell command can reach these programs.
+ * Returns the programs that the application's shell commands name, and the programs that those start, except through a
+ * shell or a wrapper. The values that the application puts into a shell command can reach these programs.
  */
 function findReceivers({ calls, programs }: CallGraph, withTexts: readonly Call[]): ReadonlySet<string> {
   const named = withTexts.flatMap(({ path: executablePath, commands = [] }) =>
     commands.flatMap((command) => programsOfText(structureOf({ executablePath, command, isCut: false }))),
   );
   const roots = [...programs].filter((path) => named.some((word) => isProgramOf(word, path)));
-  // Do not follow the calls that shells and wrappers make. The same shell runs every script of the container, so its
-  // calls would add programs that have nothing to do with the application's commands.
+  // Do not follow the calls that shells and wrappers make. The same shell often runs many scripts of the container, so
+  // its calls could add programs that have nothing to do with the application's commands.
   return new Set(
     reachFrom(
       roots,
@@ -481,7 +483,10 @@ export function findLongCommands(
   });
 }
 
-/** Whether an inline script reads further commands from a directory in which every user can write. */
+/**
+ * Whether an inline script passes a path in a world-writable directory to `source`, a shell or an interpreter, which
+ * may then read further commands from that file.
+ */
 function readsWritableScript({ command }: AllowedCommand): boolean {
   return simpleCommandsOf(command.at(-1) ?? '').some(({ words }) => {
     const [program = '', ...args] = words;

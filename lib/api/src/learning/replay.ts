@@ -1,4 +1,4 @@
-// Checks the future policy of a proposal before the promotion, by running every learned exec through its rules.
+// Checks the future policy of a proposal before the promotion, by running the learned execs through its rules.
 import { isCovered, isRestrictedPath } from '../policy/matcher.ts';
 import { describeCosts } from '../policy/setting-texts.ts';
 import { describeCaller, RUNTIME } from '../resources/exec-origin.ts';
@@ -184,8 +184,8 @@ function reviewUnlisted({ name, learnedRules, proposal }: ReplayedContainer, fin
 }
 
 /**
- * Returns a container's observations without the calls that only `kubectl exec` caused. If no call of a program
- * remains, its observation is dropped, unless that observation also holds the container's loaded libraries.
+ * Returns a container's observations without the calls that only `kubectl exec` caused. If that removes all calls of a
+ * program, its observation is dropped, unless that observation also holds the container's loaded libraries.
  *
  * A probe can name its program through a symbolic link, so it may be unknown which file the probe runs. Any program
  * that the container runtime started could be that file. So the commands of such probes are attached to every call by

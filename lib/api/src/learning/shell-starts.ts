@@ -102,7 +102,7 @@ function samplesOf({ caller, outside, commands }: Call, shell: Observation): rea
 
 /**
  * Converts the violation of a shell to a {@link ShellStart}.
- * @param all all violations of the policy, in which the programs that the shell started are looked up
+ * @param all the violations in which the programs that the shell started are looked up
  */
 export function toReportedStart(record: ViolationRecord, all: readonly ViolationRecord[]): ShellStart {
   const times = timesOf(record);

@@ -50,7 +50,7 @@ export interface Simulation {
 
 /**
  * Decides whether a policy would allow each recorded exec at the time `nowMs`. Execs are merged into one result if they
- * differ only in facts that the rules ignore, such as the pod's name.
+ * differ only in the fields that {@link withDecidingFacts} removes, such as the pod's name.
  */
 export function simulate(policy: WrittenRules, recorded: Iterable<CountedExec>, nowMs: number): Simulation {
   const rulesBySubject = new Map<string, EffectiveRules>();
@@ -85,8 +85,8 @@ export function simulate(policy: WrittenRules, recorded: Iterable<CountedExec>, 
 }
 
 /**
- * Removes the fields of an exec that the rules ignore, such as the pod's name. Execs that differ only in those fields
- * then become equal, and can be merged.
+ * Removes the pod's name from an exec. Also removes the caller, arguments, origin, workload and image if the given
+ * rules do not depend on them. Execs that differ only in those fields then become equal, and can be merged.
  */
 function withDecidingFacts(given: CountedExec, { executables, exceptions }: EffectiveRules): CountedExec {
   const { podName: _podName, ...exec } = given;

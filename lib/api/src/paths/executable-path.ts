@@ -28,7 +28,7 @@ const DELETED_SUFFIX = ' (deleted)';
 const EXPECTED = 'an absolute path of 2 to 4,095 bytes, as the kernel resolves it';
 /** Matches an absolute path whose components are neither empty nor `.` or `..`. */
 const WELL_FORMED = /^(?:\/(?!\.{1,2}(?:\/|$))[^/]+)+$/;
-/** Matches the common form of a path, which is always valid and so needs no further checks. */
+/** Matches the common form of a path, which needs no further check except that of its length. */
 const ORDINARY = /^(?:\/[\w+-][\w.+-]*)+$/;
 const PLAIN_ASCII = /^[ -[\]-~]*$/;
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]|(?! )\p{Zs}/u;
@@ -271,7 +271,7 @@ function decode(text: string): Uint8Array | Refusal {
 
 /**
  * Returns the byte for the `\xHH` at `start`, or undefined if there is no such escape. It avoids regular expressions,
- * because a policy can have 400,000 escapes.
+ * because a policy can have a very large number of escapes.
  */
 function readHexEscape(bytes: Uint8Array, start: number): number | undefined {
   const high = HEX_DIGITS[bytes[start + 2] ?? 0];

@@ -28,14 +28,15 @@ const TEMPLATE_SUFFIX = /(?<=[^.]\.)(?:[A-Za-z0-9]{6}|[A-Za-z0-9]{10})$/;
 /** Matches ordinary words in camel case, which may end with an acronym or a number, and so are not random. */
 const WORDS = /^[A-Z]?[a-z]+(?:[A-Z][a-z]{2,})*(?:[A-Z]{3,}|\d{1,3})?$/;
 /**
- * Matches a hook in a bare git repository, such as `/data/OWNER/NAME.git/hooks/update`. A git server writes the same
+ * Matches a hook in a bare git repository, such as `/data/OWNER/NAME.git/hooks/update`. Some git servers write the same
  * hooks into every repository.
  */
 const GIT_HOOK = /^(?<root>(?:\/[^/]+)+?)(?<owner>\/[^/]+)?\/[^/]+\.git(?<hook>\/hooks\/.+)$/;
 
 /**
  * Suggests a pattern for a path that has a generated part, such as `/tmp/build123456/run`, so that the next name
- * matches too. Returns undefined if no part looks generated, or if no valid and narrow pattern exists.
+ * matches too. A git hook on a writable volume also gets a pattern. For other paths, returns undefined if no part looks
+ * generated, or if no valid and narrow pattern exists.
  * @param file `isCreated` means that the container wrote the file. `hasSiblings` means that the pattern must also match
  * other files in the same generated directory. `isOnWritableVolume` means that the container may have created the
  * file's directories, so their names are checked like those in `/tmp`.

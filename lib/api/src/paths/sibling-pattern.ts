@@ -13,7 +13,7 @@ const FIRST_VARYING = 2;
 
 /**
  * Suggests a pattern that covers `entry` and those of `others` that differ from it in only one or two directories, such
- * as `/data/a/run` and `/data/b/run`. The file name stays fixed.
+ * as `/data/a/run` and `/data/b/run`. The top-level directory and the file name stay fixed.
  * @param entry a pattern, or a path that contains no literal `*`
  * @param others paths and patterns. One that would need a third wildcard is ignored.
  */

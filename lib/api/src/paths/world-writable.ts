@@ -1,4 +1,4 @@
-/** Directories in which images usually let every user write. */
+/** Directories in or below which a user other than root can usually write. */
 export const WORLD_WRITABLE: readonly string[] = ['/tmp/', '/var/tmp/', '/dev/shm/', '/run/user/'];
 
 export function isWorldWritable(path: string): boolean {

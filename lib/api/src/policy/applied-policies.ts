@@ -125,7 +125,7 @@ export function summarizePolicies(policies: Iterable<WorkloadPolicy>): Namespace
 
 /**
  * Whether a pod belongs to Runtime Enforcer itself. Any tenant can set the product's label, so the label counts only in
- * the product's own namespaces, where only administrators create pods.
+ * the product's own namespaces, where it is assumed that only administrators can create pods.
  */
 export function isProductPod(
   { namespace, labels }: { readonly namespace: string; readonly labels: ReadonlyMap<string, string> },

@@ -73,7 +73,7 @@ function* commandWarnings(own: Settings): Generator<string> {
 }
 
 /**
- * Yields a warning for each entry of `allowedShellCommands` that allows more than it appears to, or may never match.
+ * Yields warnings about entries of `allowedShellCommands` that seem to allow more than intended, or may never match.
  */
 export function* shellCommandWarnings(settings: Settings): Generator<string> {
   const commands = listApplicationCommands(settings);

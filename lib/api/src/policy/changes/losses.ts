@@ -52,8 +52,8 @@ interface Guard {
 
 const SHOWN_ENTRIES = 3;
 /**
- * The most paths that are checked against `allowedPatterns`, so that a large policy cannot keep the admission webhook
- * busy. For any further path, it is assumed that the application may start it.
+ * The most paths that one function from {@link createRestrictionTest} checks against patterns, so that a large policy
+ * cannot keep the admission webhook busy. For any further path, it is assumed that the application may start it.
  */
 const MAX_PATTERN_SEARCHES = 16;
 /**
