@@ -23,6 +23,7 @@ const image = async () =>
       BASE_FILES,
       programs('chmod cp cron nsenter'),
       { 'opt/2/tool': PROGRAM, 'opt/ruby3.3': PROGRAM, 'opt/text': 'x' },
+      { 'srv/job': '#!/usr/bin/b' },
     ],
     {
       command: ['a'],
@@ -60,6 +61,12 @@ describe('with workloads', () => {
     [1, '/usr/bin/b is started and not allowed (readinessProbe)', [deploy([probe('b')]), allow()]],
     [0, '/usr/bin/b may be started', [deploy([probe('sh', '-c', 'a || b')]), allow('/usr/bin/dash')]],
     [0, '/usr/bin/b is allowed', [deploy([probe('b')]), examplePolicy(ALL)]],
+    [0, '/srv/job is allowed', [deploy([probe('/srv/job')]), allow('/srv/job')]],
+    [
+      1,
+      '/usr/bin/b is started and denied (readinessProbe, /srv/job:1)',
+      [deploy([probe('/srv/job')]), examplePolicy({ ...ALL, denied: ['/usr/bin/b'] })],
+    ],
     [
       1,
       '/data/x is started and not allowed',

@@ -48,7 +48,7 @@ type Verdict = Pick<Finding, 'status' | 'message' | 'path' | 'place'>;
 /** Checks that every policy of a container allows the programs that its entrypoint, probes and hooks start. */
 export function checkStarts(
   subject: Subject,
-  { starts, calls, failures, gaps, view }: Analysis,
+  { starts, interpreters, calls, failures, gaps, view }: Analysis,
 ): readonly Finding[] {
   const { container, policies } = subject;
   const isOpen = (gap: Gap) => policies.some(({ rules }) => !isClosed(gap, rules.executables ?? {}, view));
@@ -67,6 +67,7 @@ export function checkStarts(
       const status = verdict.status === 'failed' ? verdict.status : unmet.status;
       return { ...verdict, status, message: `${verdict.message}; it also ${unmet.message}` };
     }),
+    ...interpreters.map((start) => judgeStart(subject, start)).filter(({ status }) => status !== 'ok'),
     // The program of a probe or hook may be missing from the image because the runtime mounts it. So check that the
     // policies allow the command of such a probe or hook too.
     ...handlersOf(view)

@@ -42,6 +42,8 @@ export interface Starts {
    * only in the `#!` line of scripts.
    */
   readonly starts: readonly Start[];
+  /** The `#!` interpreters that `starts` leaves out. They need not be on the allow-list, but `denied` applies to them. */
+  readonly interpreters: readonly Start[];
   /** The individual execs with their callers and arguments, including those of script interpreters. */
   readonly calls: readonly Call[];
   /** Commands of the container that cannot start with this image. */
@@ -71,18 +73,20 @@ export function findStarts(view: ContainerView): Starts {
   const reachable = all.some(([, { gaps }]) => gaps.length > 0) ? traceCommands(view, 'reachable') : [];
   const gaps = reachable.flatMap(([, trace]) => trace.gaps);
   const starts = new Map<ExecutablePath, Start>();
+  const interpreters = new Map<ExecutablePath, Start>();
   for (const [index, [origin, { execs }]] of all.entries()) {
     for (const [file, exec] of new Map([...(reachable[index]?.[1].execs ?? []), ...execs])) {
       const mount = findMount(view.mounts, file);
       const change = mount === undefined ? exec.change : undefined;
-      if (exec.isInterpreter && mount === undefined && change === undefined) continue;
+      const found = exec.isInterpreter && mount === undefined && change === undefined ? interpreters : starts;
       const path = toPolicyPath(file);
       if (path === undefined) {
-        gaps.push({ place: origin, message: `the path ${quote(file)} cannot be written into a policy` });
+        if (found === starts)
+          gaps.push({ place: origin, message: `the path ${quote(file)} cannot be written into a policy` });
         continue;
       }
-      const known = starts.get(path);
-      starts.set(path, {
+      const known = found.get(path);
+      found.set(path, {
         path,
         sources: [...(known?.sources ?? []), exec.place === '' ? origin : `${origin}, ${exec.place}`],
         isCertain: exec.isCertain || known?.isCertain === true,
@@ -94,6 +98,7 @@ export function findStarts(view: ContainerView): Starts {
   }
   return {
     starts: [...starts.values()].sort((one, other) => compareText(one.path, other.path)),
+    interpreters: [...interpreters.values()],
     calls: all.flatMap(([origin, { calls }], index) =>
       Array.from(new Map([...(reachable[index]?.[1].calls ?? []), ...calls]).values()).flatMap((call) => {
         const path = toPolicyPath(call.path);
