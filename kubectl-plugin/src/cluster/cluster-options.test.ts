@@ -22,6 +22,9 @@ it.each<[KubeFlags, kubectl: string, helm: string]>([
     '--server https://host/c/a@b --insecure-skip-tls-verify',
     '--kube-apiserver https://host/c/a@b --kube-insecure-skip-tls-verify',
   ],
+  [{ server: 'https://alice:sec/ret@host' }, '--server https://host', '--kube-apiserver https://host'],
+  [{ proxyUrl: 'alice:sec/ret@proxy:1080' }, '--proxy-url proxy:1080', '--kube-context CONTEXT'],
+  [{ server: 'host:6443/c/a@b' }, '--server host:6443/c/a@b', '--kube-apiserver host:6443/c/a@b'],
   [
     { server: 'https://host', token: 'secret', certificateAuthority: 'ca.crt' },
     '--server https://host --token TOKEN --certificate-authority ca.crt',

@@ -63,5 +63,8 @@ function toWords(options: Readonly<Record<string, string | boolean | undefined>>
 
 /** Removes the user, the password and the query from a URL. It also works on a string that is not a valid URL. */
 function withoutCredentials(url: string | undefined): string | undefined {
-  return url?.replace(/^(\w+:\/\/)?[^/]*@/, '$1').replace(/[?#].*/s, '');
+  if (url === undefined) return undefined;
+  // In a valid URL, an `@` after a `/` belongs to the path. In an invalid URL, that `/` may be part of the password.
+  const isValid = URL.canParse(url.includes('://') ? url : `https://${url}`);
+  return url.replace(isValid ? /^(\w+:\/\/)?[^/]*@/ : /^(\w+:\/\/)?.*@/s, '$1').replace(/[?#].*/s, '');
 }
