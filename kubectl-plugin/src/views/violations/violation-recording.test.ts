@@ -49,6 +49,22 @@ describe('readRecording', () => {
     ]);
   });
 
+  it.each(['web', 'other'])(
+    'keeps a program apart from the same file as a library in policy %s',
+    (policyName) => {
+      const line = { containerName: 'app', containerId: 'one', executablePath: '/a', policyName: 'web' };
+      const content = lines(
+        { ...line, occurrences: 1 },
+        { ...line, loadedAs: 'Program', occurrences: 2 },
+        { ...line, policyName, loadedAs: 'Library', occurrences: 5 },
+      );
+      expect(readRecording('v', content)).toMatchObject([
+        { loadedAs: 'Program', occurrences: 2 },
+        { loadedAs: 'Library', occurrences: 5 },
+      ]);
+    },
+  );
+
   it('skips the lines of other policies', () => {
     const line = (executablePath: string, more: object) => ({
       containerName: 'app',

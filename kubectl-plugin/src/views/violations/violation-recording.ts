@@ -1,6 +1,11 @@
 import { type CountedExec, toRecordScope } from '@runtime-enforcer/api/learning/simulation';
 import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';
-import { recordedFacts, violationVariant, type Violation } from '@runtime-enforcer/api/resources/violation';
+import {
+  fileUseOf,
+  recordedFacts,
+  violationVariant,
+  type Violation,
+} from '@runtime-enforcer/api/resources/violation';
 import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
 import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
@@ -50,7 +55,7 @@ export function readRecording(
     const known = readFacts(entry, place);
     const container =
       textOf(entry.containerId) || (entry.podName ? [entry.namespace, entry.podName, containerName] : place);
-    const fileKey = JSON.stringify([container, executablePath]);
+    const fileKey = JSON.stringify([container, executablePath, fileUseOf(known)]);
     const exec = {
       containerName,
       executablePath,
@@ -78,7 +83,7 @@ export function readRecording(
 type Line = Unchecked<Violation & { policy: string }>;
 
 interface RecordedLine {
-  /** Identifies the container and the path. */
+  /** Identifies the container, the path, and how the file was used, for example as a program or as a library. */
   readonly fileKey: string;
   readonly policyName: string;
   readonly exec: CountedExec;
@@ -107,9 +112,9 @@ function readFacts(line: Line, place: string) {
 }
 
 /**
- * Keeps only one policy's log lines for each executable of a container. The agent logs an exec once for each policy
- * that it violates, so the exec would otherwise count several times. The policy whose line has a `fileState` is
- * preferred, and then the policy with the highest count.
+ * Keeps only one policy's log lines for each use of a file in a container. The agent logs an exec once for each
+ * policy that it violates, so the exec would otherwise count several times. The policy whose line has a
+ * `fileState` is preferred, and then the policy with the highest count.
  */
 function onePolicyPerFile(lines: readonly RecordedLine[]): CountedExec[] {
   const bestLast = lines.toSorted(
