@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { API_VERSION, GROUP } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
-import { POLICIES, PROPOSALS } from '../cluster/objects.ts';
+import { CLUSTER_POLICIES, POLICIES, PROPOSALS } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 
@@ -42,6 +42,23 @@ spec:
           - /b
           - /a
 `);
+});
+
+it.each([
+  ['cwp/web', ['ClusterWorkloadPolicy']],
+  ['-A cwp/web', ['ClusterWorkloadPolicy']],
+  ['web', ['WorkloadPolicy']],
+  ['-A web', ['ClusterWorkloadPolicy', 'WorkloadPolicy']],
+  ['web cwp/web', ['ClusterWorkloadPolicy', 'WorkloadPolicy']],
+])('tells a cluster policy from a policy of the same name in export %s', async (operands, kinds) => {
+  const cluster = clusterWithPolicy();
+  cluster.put(CLUSTER_POLICIES, {
+    apiVersion: API_VERSION,
+    kind: 'ClusterWorkloadPolicy',
+    metadata: { name: 'web' },
+    spec: { mode: 'protect', executables: { imageFiles: 'All' } },
+  });
+  expect((await cluster.run(`export ${operands}`)).stdout.match(/(?<=^kind: ).*/gm)).toEqual(kinds);
 });
 
 it('keeps the annotations that users write, and drops those that record history', async () => {

@@ -93,7 +93,7 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
       'to export an existing policy, leave out the options that apply only to proposals, such as --mode, --restrict and --deny-drift',
     );
   if (namespace !== undefined) await addClusterPolicies(client, all, operands);
-  const missing = names.find((name) => !all.some(({ metadata }) => metadata.name === name));
+  const missing = names.find((name, index) => !all.some((each) => isSelected(each, name, operands[index])));
   if (missing !== undefined) {
     throw new PluginError(
       `policy ${quote(missing)} not found`,
@@ -101,7 +101,9 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
     );
   }
   const exported = all.filter((object) =>
-    names.length === 0 ? isUnmanaged(terminal, object) : names.includes(object.metadata.name),
+    names.length === 0
+      ? isUnmanaged(terminal, object)
+      : names.some((name, index) => isSelected(object, name, operands[index])),
   );
   for (const object of exported) {
     for (const warning of describeApplyLimit(object)) writeNote(terminal, { warning });
@@ -139,12 +141,15 @@ async function addClusterPolicies(
 ): Promise<void> {
   for (const operand of operands) {
     const name = policyName(operand);
-    const index = all.findIndex(({ metadata }) => metadata.name === name);
-    if (index >= 0 && !isClusterPolicyOperand(operand)) continue;
-    if (index >= 0) all.splice(index, 1);
+    if (all.some((each) => isSelected(each, name, operand))) continue;
     const object = await findObject(client, CLUSTER_POLICIES, { name }).catch(ignoreForbidden);
     if (object !== undefined) all.push({ ...object, kind: CLUSTER_POLICIES.kind });
   }
+}
+
+/** Returns whether the policy has this name, and is a cluster policy if the operand has the form `cwp/NAME`. */
+function isSelected({ kind, metadata }: KubeObject, name: string, operand = ''): boolean {
+  return metadata.name === name && (kind === CLUSTER_POLICIES.kind || !isClusterPolicyOperand(operand));
 }
 
 /**
