@@ -1,6 +1,7 @@
 // A placeholder does not match a value that begins with a sign (`-`, `+`, `@` or `=`), but a generated password can
 // begin with one. This file adds one extra rule for each sign, such as `PGPASSWORD=-{}{}? pg_dump`.
 import { MAX_COMMANDS_PER_CONTAINER } from '../../resources/limits.ts';
+import type { Settings } from '../../resources/rule-settings.ts';
 import { MAX_OBJECT_CHARACTERS } from '../../resources/shell-commands.ts';
 import type { LimitedSpec } from '../../resources/table-limits.ts';
 import { MAY_BE_EMPTY, WIDE_PLACEHOLDER } from '../../shell/placeholders.ts';
@@ -55,12 +56,15 @@ export function leavesRoom(entries: ReadonlySet<string>): boolean {
  * Whether a policy is far enough below its size limits to take optional extra shell commands, namely the variants for
  * credentials that begin with `-`, `+`, `@` or `=`. For a cluster policy, pass both its spec and its trial.
  */
-export function hasRoomForSignedEntries(...parts: readonly Partial<LimitedSpec>[]): boolean {
+export function hasRoomForSignedEntries(
+  ...parts: readonly Partial<LimitedSpec & { readonly executables: Settings }>[]
+): boolean {
   const entries = parts
-    .flatMap(({ defaultRules, rulesByContainer, exceptions = [] }) => [
-      defaultRules,
-      ...(rulesByContainer?.values() ?? []),
-      ...exceptions,
+    .flatMap((part) => [
+      part,
+      part.defaultRules,
+      ...(part.rulesByContainer?.values() ?? []),
+      ...(part.exceptions ?? []),
     ])
     .flatMap((holder) => holder?.executables?.allowedShellCommands ?? []);
   return (
