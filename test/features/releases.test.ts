@@ -230,6 +230,14 @@ describe('policy monitor --for', () => {
     expect(serve(orders)).toBe(true);
   });
 
+  it("names the namespace's default policy if it still denies programs in a pod of the workload", async () => {
+    const cluster = await startCluster();
+    await cluster.deploy('orders');
+    await cluster.run('protect-namespace shop --mode protect --yes');
+    await cluster.run('protect cluster --mode protect --yes');
+    expect(await cluster.run(OPEN)).toContain('policy namespace-default still denies programs');
+  });
+
   it('writes nothing for bad input or a dry run', async () => {
     const cluster = await startProtected();
     const before = cluster.clusterPolicy('only-images');

@@ -1,7 +1,7 @@
 // Builds the plan of `policy monitor --workload --for`, which switches a workload to monitor mode in one policy for a
 // limited time. The workload does not have to exist yet.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
-import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { isTrial, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import {
   type MonitorScope,
@@ -27,6 +27,7 @@ import type { Connection } from '../../cluster/connection.ts';
 import { CLUSTER_POLICIES, ignoreForbidden, objectAt, policyOrOutlineOf } from '../../cluster/objects.ts';
 import { describePolicy, findPolicy } from '../../cluster/policy-lookup.ts';
 import { policyName } from '../../cluster/resource-names.ts';
+import { containerNames } from '../../cluster/workloads.ts';
 import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { toTemporaryChange, workloadOperand } from '../../rules/policy-exceptions.ts';
@@ -111,7 +112,7 @@ async function planClosingWithoutCopy(
 /**
  * Returns the notes to print when a workload is switched to monitor mode in the policy `opened`. One note says if the
  * workload has no pod, because its name may be mistyped. The others name each further policy that is in protect mode
- * for the workload, if that policy applies to all pods or the workload's pods name it in their label.
+ * for the workload, if that policy applies to all pods or to an existing pod of the workload.
  */
 async function describeReach(
   { client, namespace }: Connection,
@@ -129,7 +130,12 @@ async function describeReach(
     );
 
   const bound = new Set(pods.map(({ pod }) => labelsOf(pod).get(POLICY_LABEL)));
-  for (const other of await listPolicies(client, namespace)) {
+  const policies = await listPolicies(client, namespace);
+  for (const { pod } of pods)
+    for (const container of containerNames(pod))
+      for (const { policy } of selectAmong({ container, labels: labelsOf(pod) }, policies).applied)
+        bound.add(policy.metadata.name);
+  for (const other of policies) {
     const { name } = other.metadata;
     const applies = other.spec.binding.allPods === true || bound.has(name);
     if (name === opened.metadata.name || !applies || isTrial(other)) continue;
