@@ -134,7 +134,16 @@ export function useFrame(route: Route): LiveFrame {
  * The fields of a requested change (an `Action`) that decide which permissions it needs. They form the key under which
  * `permissions` caches the plugin's answer.
  */
-const REVIEWED_FIELDS = ['kind', 'namespace', 'name', 'workload', 'workloads', 'mode', 'policies'];
+const REVIEWED_FIELDS = [
+  'kind',
+  'namespace',
+  'name',
+  'workload',
+  'workloads',
+  'mode',
+  'policies',
+  'isManaged',
+];
 
 const permissions = new Map<string, Promise<Permission>>();
 
