@@ -280,13 +280,16 @@ class PolicyOpening {
       scopes: [opening],
       isQuiet: true,
     });
-    const state = opening.until === undefined ? 'denies again' : `only reports until ${opening.until}`;
+    const message =
+      opening.until === undefined
+        ? `The end of the temporary monitor mode of ${this.subject} has taken effect.`
+        : `${this.#source.title} only reports until ${opening.until}, for ${describeScope(opening)}.`;
     return {
       check: async (attempt) => {
         if (this.isForbidden) return { done: [] };
         const progress = await check(attempt);
         if (!('done' in progress)) return progress;
-        return { ...progress, done: [`${this.#source.title} ${state}, for ${describeScope(opening)}.`] };
+        return { ...progress, done: [message] };
       },
     };
   }

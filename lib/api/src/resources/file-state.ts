@@ -33,7 +33,7 @@ export const INIT_FILES = ['Left', 'Changed', 'Unknown'] as const;
 /** Says who wrote a file on a volume that init containers fill. In a message, each text follows "on a volume, ". */
 export const INIT_FILE_WORDS: Readonly<Record<InitFile, string>> = {
   Left: 'left by an init container',
-  Changed: 'written after the init containers had finished',
+  Changed: 'changed too late to count as written by an init container',
   Unknown: 'and the node cannot determine whether an init container wrote it',
 };
 

@@ -175,13 +175,13 @@ export function SuggestedPolicy({ namespace }: { namespace?: string }) {
           label={`Monitor ${scope}`}
           subject={namespace ?? 'only-images'}
           action={actionOf('monitor')}
-          explanation="The policy reports each program that comes neither from the image nor from a read-only volume. Nothing is denied."
+          explanation="The policy reports each program that does not come from the image, a read-only volume, or an emptyDir on disk that an init container filled. Nothing is denied."
         />
         <ActionButton
           label={`Protect ${scope}`}
           subject={namespace ?? 'only-images'}
           action={actionOf('protect')}
-          explanation="The policy denies each program that comes neither from the image nor from a read-only volume. This takes effect at once, also in running pods."
+          explanation="The policy denies each program that does not come from the image, a read-only volume, or an emptyDir on disk that an init container filled. This takes effect at once, also in running pods."
         />
       </div>
     </section>

@@ -163,7 +163,7 @@ export function EndMonitorButton({ namespace, workload, isManaged }: TemporaryMo
       label="End"
       subject={`temporary monitor mode for ${scope}`}
       action={workload ? { ...action, workload } : action}
-      explanation={`This ends the temporary monitor mode of ${scope}, so its policies deny violations again. Programs that already run are not stopped.`}
+      explanation={`This ends the temporary monitor mode of ${scope}. Violations are then denied again, unless monitor mode also applies for another reason. Programs that already run are not stopped.`}
       isPreviewFolded
     />
   );
