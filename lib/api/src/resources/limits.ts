@@ -18,16 +18,15 @@ export const MAX_PREFIX_ARGUMENTS = 4;
  */
 export const MAX_COMMAND_BYTES = 1018;
 /**
- * The most characters in the allow-lists of all containers that use `extendsDefault`, counting what each inherits from
- * `defaultRules`. It equals the size limit of a Kubernetes object. So inheritance cannot make a policy larger than one
- * in which every list is written out.
+ * The most characters in the lists of all containers that use `extendsDefault`, counting what each inherits from
+ * `defaultRules`. `allowedShellCommands` is not counted. The number is the size limit of a Kubernetes object.
  */
 export const MAX_MERGED_CHARACTERS = 1536 * 1024;
 /** The most paths that learning collects in one proposal, for all containers together. */
 export const MAX_LEARNED_PATHS = 100;
 /**
- * The most bytes of all learned paths in one proposal. Each path is stored up to four times: in the allow-list, in the
- * status, and in the `managedFields` of both.
+ * The most bytes of paths that learning adds to the allow-lists of one proposal. The limit is low because each path is
+ * repeated in the proposal's status and `managedFields`.
  */
 export const MAX_LEARNED_BYTES = 16 * 1024;
 /** The most pod names, and the most node names, that a proposal records for one learned program. */

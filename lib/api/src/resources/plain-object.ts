@@ -12,7 +12,7 @@ import { lastingExceptions, toStoredExceptions, withStoredExceptions } from './t
 export type PlainObject = Readonly<Fields>;
 type Fields = Record<string, unknown>;
 
-/** Serializes a policy. Omits defaults and sorts containers and paths, so that equal policies are equal objects. */
+/** Serializes a policy. Omits defaults, and sorts the containers and their lists. Exceptions stay as they are. */
 export function workloadPolicyObject({ metadata, spec, status }: WorkloadPolicy): PlainObject {
   const temporary = toStoredExceptions(spec.exceptions);
   const object: Fields = {

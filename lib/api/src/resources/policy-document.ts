@@ -66,7 +66,7 @@ export function parseProposalDocuments(source: SourceFile): Documents<WorkloadPo
   return parseDocuments(source, parseWorkloadPolicyProposal);
 }
 
-/** Formats a policy as YAML. Containers and paths are sorted, so equal policies yield the same text. */
+/** Formats a policy as YAML, with its containers and their lists sorted. */
 export function formatPolicy(policy: WorkloadPolicy): string {
   return yamlText(workloadPolicyObject(policy));
 }

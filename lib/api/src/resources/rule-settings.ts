@@ -38,7 +38,8 @@ interface Setting {
   readonly check: Check<unknown>;
   /**
    * What happens when this field of `executables` is switched on or gets a further item: the policy allows more
-   * (`permits`), allows less (`restricts`), or only records more detail in violations (`reports`).
+   * (`permits`), allows less (`restricts`), or only records more detail in violations (`reports`). `allowedInScripts`
+   * counts as `restricts`, although it also allows a program that no other list has.
    */
   readonly effect: 'permits' | 'restricts' | 'reports';
   /**
@@ -54,9 +55,9 @@ interface Setting {
 
 interface ListSetting extends Setting {
   /**
-   * The letter that precedes each of this list's entries in the kernel, such as `D` for `denied`. The kernel stores the
-   * entries of all lists in the same maps, and keeps them apart by this letter. The letter is also part of a policy's
-   * digest.
+   * The letter that precedes each of this list's entries in the kernel, such as `D` for `denied`. It keeps the lists
+   * apart in the maps that they share, and is part of a policy's digest. `allowed` and `allowedPatterns` have no
+   * letter.
    */
   readonly mark: string;
 }

@@ -15,8 +15,8 @@ import { MAX_COMMANDS_PER_CONTAINER } from './limits.ts';
  */
 const MAX_POLICY_COST = 6 * MAX_SHELL_TABLE_COST;
 /**
- * What each shell command adds to a policy's limit on compile work when its list was already compiled for another
- * container, and so only needs to be looked up.
+ * The work that is counted for each shell command of a list that was compiled recently, and so only needs to be looked
+ * up.
  */
 const LOOKUP_COST = 20;
 /**
@@ -25,7 +25,7 @@ const LOOKUP_COST = 20;
  */
 const REMEMBERED_LISTS = 128;
 
-/** The most characters in all distinct shell commands of one object. It is checked before a command is parsed. */
+/** The most characters in all distinct shell commands of one spec. It is checked before a command is parsed. */
 export const MAX_OBJECT_CHARACTERS = 128 * 1024;
 
 const JSON_STRING = /^"(?:[^"\\\p{Cc}]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/u;
@@ -89,7 +89,7 @@ export function toOperand(text: string): string {
 }
 
 /**
- * Reverses {@link toOperand}. It removes quotes only from a JSON string that {@link toOperand} could have written. In
+ * Reverses {@link toOperand}. It removes quotes only from a JSON string whose content {@link toOperand} would quote. In
  * `"/opt/my app/run"`, for example, the quotes are part of the shell command, and stay.
  */
 export function parseOperand(operand: string): string {

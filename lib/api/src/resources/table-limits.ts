@@ -1,5 +1,5 @@
 // Checks that the shell commands of each container fit into the kernel's lookup table. The size of that table is known
-// only after the commands have been compiled.
+// only after the commands have been compiled. Not every combination of exceptions is checked (see `groupBySubject`).
 import { hash } from 'node:crypto';
 import { setNewest } from '../base/bounded-map.ts';
 import type { Steps } from '../base/steps.ts';
@@ -35,7 +35,7 @@ interface ShellException {
 
 /**
  * A policy's exceptions that list shell commands. `common` holds the exceptions that apply to every pod. Each item of
- * `groups` holds the further exceptions that apply to one workload or image.
+ * `groups` holds the further exceptions that apply to one workload, to one image, or to a pair of both.
  */
 interface ExceptionGroups {
   readonly common: readonly ShellException[];

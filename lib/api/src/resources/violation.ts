@@ -27,7 +27,7 @@ export type ViolationAction = (typeof VIOLATION_ACTIONS)[number];
 
 /**
  * Why an exec was a violation. Adding the path to `allowed` helps only for `Unlisted` and `UnlistedContainer`, and for
- * `Changed` if the file is not a library and the rules do not deny drift.
+ * `Changed` if the file is not a library and the rules allow it to drift.
  */
 export type ViolationReason = (typeof VIOLATION_REASONS)[number];
 
@@ -77,7 +77,7 @@ export type ViolationIdentity = Pick<
   'podName' | 'containerName' | 'executablePath' | 'action' | 'loadedAs' | keyof VariantFacts
 > & { readonly namespace?: string };
 
-/** Returns a map key that is equal exactly for repeats of one violation, whatever characters the names contain. */
+/** Returns a map key that identifies a violation within one policy, whatever characters the names contain. */
 export function violationKey(violation: ViolationIdentity): string {
   const { namespace = '', podName, containerName, executablePath, action } = violation;
   return JSON.stringify([
@@ -143,8 +143,8 @@ export function isHostFile({
 }
 
 /**
- * Merges a repeat into a known violation. Counts are added, users are joined, and the times cover both records. The ID
- * comes from `known`, and all other fields come from the later record if it has them.
+ * Merges a repeat into a known violation. Counts are added, users are joined up to their limit, and the times cover
+ * both records. The other fields come from the later record if it has them. A repeat without an ID keeps the known ID.
  */
 export function mergeViolation<T extends Omit<ViolationRecord, 'id'>>(known: T, repeat: Omit<T, 'id'>): T {
   const latest = later(known.lastObservedTimestamp, repeat.lastObservedTimestamp);
@@ -202,7 +202,8 @@ const facts = {
    */
   callerChanged: flag,
   /**
-   * The arguments, escaped like paths and with credentials redacted. Recorded only with `violationArguments: Record`.
+   * The arguments, escaped like paths and with credentials redacted. They are recorded with
+   * `violationArguments: Record`. Otherwise only `argv[0]` is recorded, if it made the program count as a shell.
    */
   arguments: list(text({ max: MAX_ARGUMENT_CHARACTERS }), { max: MAX_COMMAND_ARGUMENTS }),
   /**

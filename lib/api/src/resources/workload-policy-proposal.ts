@@ -88,7 +88,7 @@ const observedCaller = object(
      * True if the exec started a probe, a hook or the command of `kubectl exec`, or was made by a descendant of one.
      */
     outside: flag,
-    /** The arguments of every exec that this caller made of the program. */
+    /** The distinct commands with which this caller was seen to start the program, each as a list of arguments. */
     commands: list<readonly string[]>(textCommand, { max: MAX_SAMPLED_COMMANDS }),
     /** True if `commands` was left out, because the caller's shell commands vary or cannot be listed in a policy. */
     textVaries: flag,
@@ -183,7 +183,7 @@ export const observation = withDefaults(
       shellStarts: list(observedShellStart, { max: MAX_OBSERVED_SHELL_STARTS }),
       /**
        * The programs that kept running in the container. This field describes the whole container, so it is stored only
-       * once, in the item for the container's first program.
+       * in the items for programs that ran as the container's first program.
        */
       processes: list(observedProcess, { max: MAX_OBSERVED_PROCESSES }),
       /**

@@ -168,7 +168,7 @@ export const workloadPolicyStatus = withDefaults(
       successfulNodes: count,
       failedNodes: count,
       transitioningNodes: count,
-      /** The nodes that have a problem, by name. At most 19 are named, and a last entry `...` means that more exist. */
+      /** The nodes that have a problem, by name. At most 19 are named, and the key `...` means that more exist. */
       nodesWithIssues: mapOf(nodeName, nodeIssue, { max: MAX_STATUS_NODES }),
       /**
        * The nodes that have not confirmed the rules yet, and the nodes that cannot have an agent, sorted by name. At
@@ -182,7 +182,7 @@ export const workloadPolicyStatus = withDefaults(
       nodesExcluded: list(exclusion, { max: MAX_STATUS_NODES }),
       /** The nodes on which the controller has seen pods of the policy, encoded. See status/nodes/pod-nodes.ts. */
       podNodes: text({ max: 32_768 }),
-      /** The number of all occurrences ever reported, including those whose records have been removed. */
+      /** The number of occurrences that the controller has counted, including those whose records have been removed. */
       violationCount: count,
       activeViolationCount: count,
       /** The active violations, newest first. */

@@ -57,7 +57,10 @@ const bindingFields = object(
      * named policy does not restrict that container.
      */
     namespaceDefault: flag,
-    /** If true, the policy applies to every pod of its namespace, even to a pod whose label names another policy. */
+    /**
+     * If true, the policy applies to every pod of its namespace, even to a pod whose label names another policy. If
+     * several of a namespace's own policies set this field, it takes effect only for the oldest.
+     */
     allPods: flag,
     /** If true, this is the copy of a cluster policy that holds the rules of its trial. */
     trial: flag,

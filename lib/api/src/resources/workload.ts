@@ -83,7 +83,7 @@ const TRUNCATED_SUFFIX = '-trnc';
 
 /**
  * Kubernetes cuts a generated pod name to 58 characters before it adds the random suffix. One of them is the dash after
- * the workload's name, so a workload name of up to 57 characters is always complete.
+ * the workload's name, so a DaemonSet's name of up to 57 characters is complete in the names of its pods.
  */
 const MIN_TRUNCATED_CHARACTERS = 57;
 /** Length of the random end that Kubernetes gives to a generated pod name. */
@@ -101,9 +101,9 @@ const MIN_HASH_CHARACTERS = 5;
 const CRON_JOB_NAME = /^(.+)-(?:2[6-9]|[34]\d)\d{6}$/s;
 
 /**
- * Guesses a pod's workload from its name and labels, which are all that a container runtime knows. A tenant chooses
- * both, so the workload may not exist, but no input makes this function fail. A component that can read the pod from
- * the API server calls `workloadOfPod` instead.
+ * Guesses a pod's workload from its name and labels, for code that does not know the pod's owners. A tenant chooses
+ * both, so the workload may not exist, but no input makes this function fail. If the owners are known, call
+ * `workloadOfPod` instead.
  */
 export function workloadFromPod(podName: string, labels: ReadonlyMap<string, string>): Workload {
   return (

@@ -1,5 +1,5 @@
-// Small validators that are combined into the schema of each resource. They collect all errors, each with the path of
-// its field.
+// Small validators that are combined into the schema of each resource. They collect up to `MAX_ERRORS` errors, each
+// with the path of its field.
 import type { Steps } from '../base/steps.ts';
 import { fieldError, quote, type FieldError, type Parsed, type PathSegment } from './field-error.ts';
 
@@ -182,8 +182,8 @@ export function wholeNumber(options: { min: number; max?: number }): Check<numbe
 }
 
 /**
- * Creates a validator for a list of at most `max` entries. If `key` is given, two entries with the same key are an
- * error.
+ * Creates a validator for a list of at most `max` entries. Under {@link tolerant}, `max` is ignored. If `key` is given,
+ * two entries with the same key are an error.
  */
 export function list<T>(
   item: Check<T>,

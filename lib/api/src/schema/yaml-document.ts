@@ -34,8 +34,8 @@ const MAX_DOCUMENTS = 1000;
 /** The deepest nesting of a document. For comparison, a path in a policy's allow-list is at level seven. */
 const MAX_DEPTH = 32;
 /**
- * YAML aliases (`*name`) may expand a file by this many times its own size. That is enough for all 64 containers of a
- * policy to share one allow-list through an alias.
+ * YAML aliases (`*name`) may expand a file by this many times its own size, up to `MAX_YAML_BYTES`. The factor lets all
+ * 64 containers of a policy share one allow-list through an alias.
  */
 const MAX_ALIAS_FACTOR = 100;
 /**
@@ -74,8 +74,8 @@ export const TOO_MANY_VALUES: YamlError = {
 type Problem = Omit<YamlError, 'line' | 'column'>;
 
 /**
- * Parses YAML documents of plain data: unique text keys and no tags. Expands aliases and merge keys.
- * Skips empty documents. Reports only the first syntax error of a document, because the others follow from it.
+ * Parses YAML documents of plain data: unique text keys and no tags. Expands aliases and merge keys. Skips empty
+ * documents. Reports only the first syntax error of a document, because the others often follow from it.
  */
 export function readYaml(content: Uint8Array): YamlResult {
   if (content.length > MAX_YAML_BYTES) {

@@ -5,7 +5,10 @@ import { namesShell } from './known-programs.ts';
 
 /** One word of a command in an entry of `allowedShellCommands`. */
 export interface Operand {
-  /** The word as the shell passes it to the program. Undefined if it has a placeholder, an expansion or a wildcard. */
+  /**
+   * The word without its quotes. Undefined if it has a placeholder, a variable, a command substitution or a wildcard. A
+   * leading `~` is kept, although the shell expands it.
+   */
   readonly constant: string | undefined;
   /**
    * The text before the word's first placeholder, such as `--out=` in `--out={}`. Undefined if it has no placeholder.

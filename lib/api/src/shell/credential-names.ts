@@ -2,7 +2,7 @@
 // of a name usually decides, so `PASSWORD_FILE`, `--password-command` and `TOKEN_URL` do not count.
 import { toSet } from './operand-use.ts';
 
-/** A quick filter: every name of a credential contains one of these words, and most other names do not. */
+/** A quick filter: a name is examined further only if it contains one of these words. */
 export const CREDENTIAL_HINT = /pass|pw|secret|token|key|auth|cookie|cred|sig|bearer|jwt|hook|pat(?![a-z])/i;
 /** Only this many characters at the end of a name are examined. */
 const MAX_NAME_CHARACTERS = 64;

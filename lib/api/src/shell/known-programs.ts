@@ -22,7 +22,7 @@ type KnownProgram =
   | { readonly kind: 'multiCall'; readonly hasShell: boolean }
   /** A program that sets up a process and then runs the command in its arguments, such as `env` or `timeout`. */
   | ({ readonly kind: 'wrapper' } & WrapperSyntax)
-  /** A program that only starts others, but does not take a plain command as its arguments, such as `su` or `runsv`. */
+  /** A program that mainly starts others, and whose arguments this file does not parse, such as `su` or `runsv`. */
   | { readonly kind: 'starter' };
 
 const POSIX_SHELL: KnownProgram = { kind: 'shell', isPosix: true };
@@ -99,8 +99,9 @@ const DIGESTED_PROGRAMS = {
 } satisfies Record<string, KnownProgram>;
 
 /**
- * All known shells and wrappers, by file name. `shells: Deny`, learning, suggested rules and warnings use this table.
- * Add new names here, where they do not change any policy's digest.
+ * The shells and wrappers that `shells: Deny` covers, by file name. Learning, suggested rules and warnings also use
+ * this table. Add new names here, but note that a new POSIX shell changes {@link POSIX_SHELL_NAMES}, and with it the
+ * digest of every policy that has `allowedShellCommands`.
  */
 export const KNOWN_PROGRAMS: ReadonlyMap<string, KnownProgram> = new Map(
   Object.entries<KnownProgram>({

@@ -25,7 +25,8 @@ export class PlaceholderFindings {
 
   /**
    * Records the warning that a command runs its arguments or input as code. `reach` says which kind of placeholder can
-   * supply them. Nothing is recorded for `REACH.none`, which means that no placeholder's value gets to the command.
+   * supply them. Nothing is recorded for `REACH.none`, which means that no value except a credential gets to the
+   * command.
    */
   addCodeRisk(clause: string, reach: number): void {
     if (reach !== REACH.none) this.risks.add(clause);

@@ -1,7 +1,7 @@
 /**
- * Finds out how a shell reads each placeholder in an item of `allowedShellCommands`. Only a small part of shell syntax
- * is accepted: the part that dash, bash and busybox read alike, and in which they cannot run a placeholder's value. An
- * item with any other syntax is invalid, because it is not known to be safe.
+ * Finds out how a shell reads each placeholder in an item of `allowedShellCommands`. An item with a placeholder may use
+ * only a small part of shell syntax, in which dash, bash and busybox cannot run a placeholder's value. With any other
+ * syntax, such an item is invalid, because it is not known to be safe.
  */
 import { parse, type AndOr, type Command, type PipelineNode, type Redirection } from 'unbash';
 import type { Assignment, Statement, Word, WordPart } from 'unbash';
@@ -108,8 +108,8 @@ class PlaceholderFinder {
   private readonly findings = new PlaceholderFindings();
   /**
    * The names of the files into which a placeholder's value may have been written. To be safe, every fixed argument and
-   * redirection target from the first placeholder on is treated as such a file. Directories are dropped, because
-   * different paths can lead to the same file.
+   * redirection target from the first placeholder on counts, except the program or script that its command runs.
+   * Directories are dropped, because different paths can lead to the same file.
    */
   private readonly touchedFiles = new Set<string>();
   /**

@@ -1,7 +1,7 @@
 /**
  * Checks what the commands in an item of `allowedShellCommands` do with a placeholder's value. The item is invalid if
  * the shell could run the value, or if the value would be a program or an interpreter's code. A program that is known
- * to run its arguments causes a warning. Any other program is accepted and reported as unknown, because no list can
+ * to run its arguments causes a warning. An unknown program is accepted and reported as unknown, because no list can
  * cover the programs of all applications.
  */
 import { quote } from '../schema/field-error.ts';
@@ -72,7 +72,7 @@ const RUNNING_MODULES = toSet('cProfile code pdb pip profile runpy timeit trace'
 /** Matches the variables that choose a program or its code, such as `PATH`, and those that a shell evaluates. */
 const CODE_VARIABLE =
   /^(?:LD_|BASH|ZSH|PERL5|PS\d)|(?:PATH|path|OPTS?|_OPTIONS|COMMAND|CMD|EDITOR|PAGER|SHELL)$|^(?:ENV|IFS|OPTIND|S?RANDOM|SECONDS|HISTCMD)$/;
-/** Matches the variables for locale and time zone, whose values are never run. */
+/** Matches the variables for locale and time zone, whose values are treated as data. */
 const DATA_VARIABLE = /^(?:LANG|LANGUAGE|LC_[A-Z]+|TZ)$/;
 
 /**
@@ -141,7 +141,7 @@ export class CommandReview {
   /**
    * Checks that a shell builtin cannot run a placeholder's value, and throws if it can. Returns true if `name` is a
    * builtin that needed this check. Returns false for ordinary programs, and for builtins such as `echo` that are
-   * always safe.
+   * checked like ordinary programs.
    */
   private readBuiltin(name: string, operands: readonly Operand[]): boolean {
     if (UNSAFE_BUILTINS.has(name))

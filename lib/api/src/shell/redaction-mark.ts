@@ -8,11 +8,11 @@ import { BYTE_CLASS, classOf, NOT_AT_WORD_START } from './symbols.ts';
 
 export interface RedactionMark {
   /**
-   * Which placeholders would match the redacted value:
-   * - `plain`: every placeholder matches.
-   * - `quoted`: `{}{}` matches. `{}` matches only if it is in the same kind of quotes as the value was.
-   * - `wide`: only `{}{}` matches.
-   * - `unfit`: no placeholder matches.
+   * Which placeholders are certain to match the redacted value, apart from `isSigned`:
+   * - `plain`: every placeholder.
+   * - `quoted`: `{}{}`, and a `{}` that is in the same kind of quotes as the value was.
+   * - `wide`: only `{}{}`.
+   * - `unfit`: no placeholder.
    */
   readonly fit: 'plain' | 'quoted' | 'wide' | 'unfit';
   /** True if the value begins with `-`, `+`, `@` or `=`, which no placeholder matches at the start of a word. */
@@ -60,8 +60,8 @@ function findFit(written: string, quoting: Quoting): RedactionMark['fit'] {
   if (classes.size === 0) return 'plain';
   const confusesBash = quoting !== 'single' && MARKS_OF_BASH.some((each) => written.includes(each));
   if (confusesBash || !WIDE_VALUE[quoting].test(written)) return 'unfit';
-  // Remove the character classes that `{}` matches within these quotes. If any class remains, only `{}{}` matches the
-  // value. The non-ASCII class is never removed, because `{}` matches such characters only next to certain bytes.
+  // Remove the character classes that `{}` matches within these quotes. If any class remains, only `{}{}` is certain to
+  // match. The non-ASCII class is never removed, because `{}` matches such characters only next to certain bytes.
   if (quoting !== 'none') classes.delete(BYTE_CLASS.doubleQuoted);
   if (quoting === 'single') classes.delete(BYTE_CLASS.singleQuoted);
   return classes.size === 0 ? 'quoted' : 'wide';

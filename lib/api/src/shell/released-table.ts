@@ -1,7 +1,7 @@
 /**
  * Converts the lookup table for shell commands to and from the form of release 0.4.0, which has one allow-list entry
- * for each state and pair of neighbouring bytes. Digests still use that form, so that all releases agree on them. After
- * an upgrade, an agent can also find that form in the pinned BPF maps.
+ * for each state and pair of neighbouring bytes. Digests still use that form if the table has one, so that all releases
+ * agree on them. After an upgrade, an agent can also find that form in the pinned BPF maps.
  */
 import { hash } from 'node:crypto';
 import {
