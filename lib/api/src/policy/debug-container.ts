@@ -9,7 +9,7 @@ import { withSettings, type EffectiveRules } from './effective-rules.ts';
 
 /**
  * The name to give a `kubectl debug` container. For a container of this name, the user adds {@link DEBUG_SETTINGS} to
- * the pod's policies, which allows every path.
+ * the pod's policies. The pattern in those settings matches every path.
  */
 export const DEBUG_CONTAINER = 'debug';
 export const DEBUG_SETTINGS: Settings = { allowedPatterns: ['/**' as PathPattern] };

@@ -1,13 +1,14 @@
 // Finds the spans of time in which only a pod's init containers could write one of its volumes. With
-// `initFiles: Allow`, the kernel allows a file whose last change lies in such a span (bpf/init_file.h). A "run" is one
-// pass through all init containers. A pod has several runs if its sandbox is recreated, for example after a reboot.
+// `initFiles: Allow`, a file whose last change lies in such a span counts as a file of the image (bpf/init_file.h). A
+// "run" is one pass through all init containers. A pod has several runs if its sandbox is recreated, for example after
+// a reboot.
 import type { InitFile } from '../resources/file-state.ts';
 
 /** The times in a pod's status are cut to whole seconds, so the real time can be up to this much later. */
 const SECOND_MS = 1_000;
 /**
- * How much earlier than its container's `startedAt` a process may really have started. Container runtimes take that
- * timestamp only after the start, and on a busy node the delay can be this long.
+ * How much earlier than its container's `startedAt` a process is assumed to have started at most. Container runtimes
+ * take that timestamp only after the start.
  */
 const START_LAG_MS = 2_000;
 /**
@@ -191,8 +192,8 @@ export function readEarliestBegin(layout: InitLayout, status: InitStatus): numbe
       if (!(endedMs <= startedMs)) return undefined;
       beginMs = Math.max(beginMs, endedMs);
     } else if (mayHaveRunBefore && instances.length <= restartCount) {
-      // The container has run more often than the status shows, because a status keeps only the last two runs. An older
-      // run may have overlapped with the init containers and written files, so no safe time can be returned.
+      // The container may have run more often than the status shows, because a status keeps only the last two runs. An
+      // older run may have overlapped with the init containers and written files, so no safe time can be returned.
       return undefined;
     }
   }
@@ -254,7 +255,7 @@ export function joinRuns(one: InitRun, other: InitRun): InitRun {
 
 /**
  * Whether a container other than an init container has started. From then on, the span of time in which only init
- * containers could write a volume is final.
+ * containers could write a volume no longer grows, but an exact start time can still replace an estimated one.
  */
 export function isRunOver({ initContainers }: InitLayout, run: InitRun): boolean {
   return run.some(({ container }) => !initContainers.some(({ name }) => name === container));
@@ -262,8 +263,8 @@ export function isRunOver({ initContainers }: InitLayout, run: InitRun): boolean
 
 /**
  * Returns the period in which only init containers could write a volume. It begins when the first init container
- * starts, and ends when any other container starts that could write the volume. The runtime relabels the volume before
- * the period begins, so relabelled files are not mistaken for files of an init container.
+ * starts, and ends when any other container starts that could write the volume. If the start times were estimated from
+ * the pod's status, the period is an estimate too.
  *
  * While the init containers are still running, the period ends at the start of the latest one. So an init container may
  * run files that earlier init containers left, but not files that it writes itself.

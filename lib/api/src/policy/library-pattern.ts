@@ -28,8 +28,8 @@ const SHARED_DIRECTORY =
 export interface LibraryEntries {
   /**
    * A path or pattern that matches this library, even after the generated part of its path has changed. For a library
-   * in a generated directory, it can match everything below that directory. It is undefined if no pattern is valid, or
-   * if the whole name is generated, because a pattern would then match the directory's other libraries too.
+   * in a generated directory, it can match everything below that directory. It is undefined if no suitable pattern
+   * exists, for example because `/tmp/*.so` would match the directory's other libraries too.
    */
   readonly own: ExecutablePath | PathPattern | undefined;
   /**

@@ -7,7 +7,7 @@ import { isImplicit } from './applied-policies.ts';
 export interface Link {
   /**
    * The path to which the link resolves, if a recorded violation reveals it. A policy must list this path, because the
-   * kernel never sees the path of the link.
+   * kernel compares only resolved paths.
    */
   readonly target?: ExecutablePath;
   /**
@@ -19,7 +19,7 @@ export interface Link {
 
 /** Matches paths below `/bin`, `/sbin`, `/lib` and `/lib64`, which are links into `/usr` in many images. */
 const MERGED = /^\/(?:s?bin|lib|lib64)\//;
-/** Matches programs that are in `/usr/bin` only if `/bin` is a link to `/usr/bin`. */
+/** Matches programs that are usually in `/usr/bin` only if `/bin` is a link to `/usr/bin`. */
 const MOVED = /^\/usr\/bin\/(?:[bd]ash|cat|cp|date|echo|grep|ls|mkdir|mv|rm|sed|tar|uname)$/;
 const SHELLS = [
   '/usr/bin/dash',

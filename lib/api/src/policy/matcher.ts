@@ -1,5 +1,5 @@
-// Decides one exec exactly like the kernel program (bpf/rules.h). Every tool that predicts a decision calls this
-// module, and a host test compares the two.
+// Decides one exec with the same rules as the kernel program (bpf/rules.h), so that tools can predict the kernel's
+// decision. A test compares the two implementations.
 import { hasPosixShell, hasShellName, isHarmlessApplet, namesPosixShell } from '../shell/known-programs.ts';
 import { hasMark, replaceMarks } from '../shell/redaction-mark.ts';
 import { fitsShellEntries, shellCommandIn } from '../shell/shell-entry.ts';
@@ -195,7 +195,8 @@ export function isCovered(rules: ExecutableRules | undefined, path: ExecutablePa
 
 /**
  * Answers questions about the rules for one exec, and records which fields of `executables` were consulted. The
- * matching code reads the rules only through this interface, so an explanation of a decision can list every check.
+ * matching code reads the rules only through this interface, so an explanation of a decision can list the recorded
+ * checks.
  */
 interface Reader {
   isOn(setting: SwitchName): boolean;
@@ -271,8 +272,8 @@ function actsAsShell({ path, command = [], isStartedAsShell = false }: ExecAttem
 }
 
 /**
- * Returns the shell command of an exec of the form `sh -c COMMAND`, as `system()` makes it. Returns undefined for any
- * other exec, and if the arguments are too long for the kernel to read.
+ * Returns the shell command of an exec of the form `sh -c COMMAND` or `sh -c -- COMMAND`, as `system()` makes it.
+ * Returns undefined for any other exec, and if the arguments are too long for the kernel to read.
  */
 export function findShellCommand(path: string, command: readonly string[] = []): string | undefined {
   const [name = ''] = command;
@@ -370,7 +371,7 @@ function match(
     if (foreignRoot && rules.isOn('foreignRoot')) return 'unchecked';
     // The file's path cannot be trusted. For example, a mount from outside the container can give a shell a harmless
     // name. If the policy denies or restricts programs by path, those checks cannot be made, so the exec is a
-    // violation.
+    // violation. Only `denied` can still be checked for a file that was deleted from the container.
     if (checksConditions || checksShells || (checksDenied && !isOwnPath)) return unlistable;
     return isExempt(rules, attempt, isOwnPath) ? 'allowed' : unlistable;
   }
@@ -391,7 +392,7 @@ function findPathProblem(path: Uint8Array, maxPathBytes: number): 'Unresolved' |
 }
 
 /**
- * Returns the reason why listing the file's path in a policy could not allow this exec, for example because the file
+ * Returns the reason why listing the file's path in `allowed` could not allow this exec, for example because the file
  * was deleted or is on a mount of the host. Returns undefined for an ordinary file of the container.
  */
 function findUnlistableReason({

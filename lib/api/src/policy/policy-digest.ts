@@ -165,8 +165,8 @@ export function* digestInSteps(spec: EnforcedSpec): Steps<string> {
 
 /**
  * Hashes the rules of all containers into a policy's digest, which is the first {@link POLICY_DIGEST_BYTES} bytes of a
- * SHA-256 in hexadecimal. The order of the containers does not matter. An option that a policy does not use is not
- * hashed, so a release that lacks the option computes the same digest.
+ * SHA-256 in hexadecimal. The order of the containers does not matter. Except for `otherMountNamespaces`, an option
+ * that a policy does not use is not hashed, so a release that lacks the option computes the same digest.
  */
 export function rulesDigest(rules: readonly RuleDigest[]): string {
   const sorted = rules

@@ -168,9 +168,9 @@ export function runPolicyTest(test: PolicyTest, policy: TestedPolicy, nowMs: num
     const failure = findFailure(own, rules);
     const place = formatFieldPath(['execs', index]);
     cases.push(failure === undefined ? { title } : { title, failure: `${place}: ${failure}` });
-    // The test must fail if an exception gives this exec another mode than the test's `expectMode`. In a
-    // WorkloadPolicy, the mode may instead be the container's own, so look for an exception that sets a mode. In a
-    // cluster policy, only an exception can change the mode.
+    // The test must fail if an exception gives this exec another mode than the test's `expectMode`, unless the exec has
+    // an `expectMode` of its own. In a WorkloadPolicy, the mode may instead be the container's own, so look for an
+    // exception that sets a mode. In a cluster policy, only an exception can change the mode.
     const isModeExcepted =
       policy.kind === 'cluster' || rules.exceptions.some(({ mode }) => mode !== undefined);
     if (isModeExcepted && own.expectMode === undefined && rules.mode !== test.expectMode)

@@ -59,8 +59,8 @@ type RecordedFile = Pick<RecordedExec, 'executablePath' | 'reason' | 'origin'>;
 
 /**
  * Returns whether a recorded file is a regular, deleted or memory file, or is on a foreign mount. The violation's
- * `reason` decides, because a tenant can give any file a name that ends in ` (deleted)`. That ending is used only for
- * learned execs and for processes that were found running, because the kernel gave no reason for those.
+ * `reason` decides, because a tenant can give any file a name that ends in ` (deleted)`. That ending is used only if
+ * the kernel gave no reason, as for learned execs and for processes that were found running.
  */
 function kindOf({ executablePath, reason, origin }: RecordedFile): ExecutableKind {
   const kind = KIND_BY_REASON.get(reason);

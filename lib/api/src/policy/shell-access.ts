@@ -11,11 +11,13 @@ import { toProtectingRules, type EffectiveRules } from './effective-rules.ts';
 
 /**
  * How freely the application in a container can start a shell, from the least to the most restricted:
- * - `allowed`: it can run any shell command. This also applies if `shellCallers` is set, because the application may be
- *   a listed caller or start one. It also applies if a listed command lets the application choose what runs.
+ * - `allowed`: it can run any shell command. This can also apply if `shellCallers` is set, because the application may
+ *   be a listed caller or start one. It can also apply if a listed command lets the application choose what runs.
  * - `reported`: the rules limit or forbid shells, but the policy is in monitor mode and only reports violations.
  * - `limited`: it can run only the listed shell commands.
  * - `denied`: it cannot start a shell.
+ *
+ * Only known shells in `/bin` and `/usr/bin`, and a limited number of the shells that the rules list, are checked.
  */
 export const SHELL_ACCESS = ['allowed', 'reported', 'limited', 'denied'] as const;
 export type ShellAccess = (typeof SHELL_ACCESS)[number];

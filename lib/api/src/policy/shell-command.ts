@@ -25,7 +25,8 @@ export interface SimpleCommand {
 }
 
 /**
- * Returns all commands of a script, also those in substitutions. A part that cannot be parsed becomes the command `$`.
+ * Returns all commands of a script, also those in substitutions. A part that cannot be parsed, or is too long or too
+ * deeply nested, becomes the command `$`.
  */
 export function simpleCommandsOf(script: string): SimpleCommand[] {
   const commands: SimpleCommand[] = [];
@@ -83,7 +84,7 @@ function textOf(word: CommandArgument): string {
 
 /**
  * What determines the programs that a command runs:
- * - `fixed`: its arguments alone, through every wrapper, shell and inline script among them.
+ * - `fixed`: its arguments alone, through every wrapper, shell and inline script among them. Script files are not read.
  * - `input`: its standard input or further arguments, as with a bare `bash`.
  * - `unknown`: a variable, `eval`, or a form that this file cannot read.
  */

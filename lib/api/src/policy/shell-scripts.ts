@@ -40,7 +40,7 @@ class WrittenFiles {
 interface FileUses {
   /**
    * A part of a sentence that explains how this one command lets the application choose what runs. It is undefined if
-   * the command does not allow that.
+   * no such way was found.
    */
   problem: string | undefined;
   /** The scripts that a shell reads. */

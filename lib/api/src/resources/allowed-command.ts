@@ -46,7 +46,10 @@ export const allowedCommand: Check<AllowedCommand> = (input, at, findings) => {
   return problem === undefined ? entry : report(findings, [...at, 'command'], problem);
 };
 
-/** Returns why the kernel cannot compare a command (it is empty or too long), or undefined if the kernel can. */
+/**
+ * Returns why the kernel cannot compare a command (it is empty or too long), or undefined if it is within the limits.
+ * Linux before 5.11 has a lower limit on bytes, which is not checked here.
+ */
 export function findCommandProblem({ command, moreArguments }: AllowedCommand) {
   if (command.length === 0)
     return { message: 'the command is empty', expected: 'a program and its arguments' };

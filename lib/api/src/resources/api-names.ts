@@ -1,4 +1,4 @@
-/** API group of every resource, label and annotation of the product. */
+/** The API group of the product's custom resources, and the prefix of its own labels and annotations. */
 export const GROUP = 'runtimeenforcer.kubewarden.io';
 export const VERSION = 'v1alpha1';
 export const API_VERSION = `${GROUP}/${VERSION}` as const;
@@ -27,8 +27,9 @@ export const CLUSTER_POLICY_LABEL = `${GROUP}/cluster-policy`;
 /** Policy annotation: a JSON summary of what learning had observed when the policy was promoted from its proposal. */
 export const EVIDENCE_ANNOTATION = `${GROUP}/evidence`;
 /**
- * On a namespace, the value `deny` of this label rejects a new pod that neither names a policy nor has {@link
- * NAMESPACE_DEFAULT_ANNOTATION}, and `warn` only warns about such a pod. On a pod, `exempt` lifts that check.
+ * On a namespace, the value `deny` of this label rejects a new pod that neither names a policy nor has
+ * {@link NAMESPACE_DEFAULT_ANNOTATION}, and `warn` only warns about such a pod. On a pod, `exempt` lifts that check.
+ * Static pods, the product's own pods, and the pods in `kube-system` and in exempt namespaces are not checked.
  */
 export const REQUIRE_POLICY_LABEL = `${GROUP}/require-policy`;
 /**
@@ -57,7 +58,7 @@ export const CHANGED_BY_ANNOTATION = `${GROUP}/changed-by`;
 export const GRANTED_BY_ANNOTATION = `${GROUP}/granted-by`;
 /**
  * Policy annotation, set by the admission webhook: JSON that maps a time to the hashes of the exceptions that were
- * written then. It covers only the exceptions in the spec that have an end time.
+ * written then. It covers only the exceptions that have an end time and no `since`.
  */
 export const GRANTED_AT_ANNOTATION = `${GROUP}/granted-at`;
 
@@ -79,8 +80,8 @@ export const ROOT_CHART_ANNOTATION = `${GROUP}/root-chart`;
 export const DEFAULT_NAMESPACE = 'default';
 
 /**
- * The label that every pod of Runtime Enforcer has. Tenants can set it too, so it counts only in the product's
- * namespace.
+ * The label that the Helm chart gives to the pods of Runtime Enforcer. Tenants can set it too, so it counts only in the
+ * product's namespace.
  */
 export const PRODUCT_LABEL = 'app.kubernetes.io/part-of';
 export const PRODUCT = 'runtime-enforcer';

@@ -29,7 +29,7 @@ export const conditions: Check<Condition[]> = list(condition, {
   key: ({ type }) => type,
 });
 
-/** Sets a condition. Its transition time becomes `now` (RFC 3339) only if its status changes. */
+/** Sets a condition. Its transition time becomes `now` (RFC 3339) only if it is new or its status changes. */
 export function setCondition(
   current: readonly Condition[],
   wanted: Omit<Condition, 'lastTransitionTime'>,

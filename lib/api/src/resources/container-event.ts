@@ -15,7 +15,7 @@ export const CONTAINER_EVENT = {
 } as const;
 
 /**
- * Every error with which an agent refuses a container contains this text. Other programs recognise a refusal by it,
+ * When an agent decides to refuse a container, its error contains this text. Other programs recognise a refusal by it,
  * because the container runtime passes on only the error's text.
  */
 export const REFUSAL_PHRASE = 'was prevented from starting by runtime-enforcer';

@@ -80,8 +80,8 @@ function sorted<Value>(entries: readonly (readonly [string, Value])[]): Record<s
 }
 
 /**
- * Returns a policy's spec as YAML for comparing. Specs that differ only in defaults or irrelevant order yield equal
- * text.
+ * Returns a policy's spec as YAML for comparing. Specs that differ only in {@link DEFAULTS} or in the order of a list
+ * such as `allowed` yield equal text.
  */
 export function toComparableText({ spec }: PlainObject): string {
   const { mode, ...others } = asSets(withoutDefaults(spec)) as PlainObject;

@@ -23,7 +23,7 @@ export const FILE_USES = ['Program', 'Interpreter', 'Library', 'Script'] as cons
 
 /**
  * Who last changed a file on an `emptyDir` that init containers fill.
- * - `Left`: an init container, so `initFiles: Allow` would allow the file.
+ * - `Left`: an init container, so with `initFiles: Allow` the file counts as a file of the image.
  * - `Changed`: the change was made while another container could write the volume.
  * - `Unknown`: the node does not know when the init containers ran, or the file system does not date every change.
  */
@@ -37,11 +37,17 @@ export const INIT_FILE_WORDS: Readonly<Record<InitFile, string>> = {
   Unknown: 'and the node cannot determine whether an init container wrote it',
 };
 
-/** Facts about a file that was run. The kernel reports them only if the rules compare files with the image. */
+/**
+ * Facts about a file that was run. In a violation, the kernel reports them only if the rules compare files with the
+ * image.
+ */
 export interface FileFacts {
   readonly fileState?: FileState;
   readonly loadedAs?: FileUse;
-  /** The file is on a volume that the container cannot write, which `readOnlyVolumes: Allow` would allow. */
+  /**
+   * The file is on a volume that the container cannot write, so with `readOnlyVolumes: Allow` it counts as a file of
+   * the image.
+   */
   readonly readOnlyVolume?: boolean;
   readonly initFile?: InitFile;
   /**

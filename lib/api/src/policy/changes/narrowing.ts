@@ -67,7 +67,7 @@ type Scope = Omit<ExceptionScope, 'namespace'>;
 
 export interface NarrowedScope extends Scope {
   /**
-   * Set if the stricter rules make no difference to shell commands: they report only those that were reported before.
+   * Set if the stricter rules are assumed to report no further shell commands (see {@link compareSettings}).
    */
   readonly shellsUnaffected?: true;
 }

@@ -59,7 +59,7 @@ export function compareWithProposal(
 }
 
 /**
- * Computes the rules of each container that `spec` names, and of each container name in `more`. The rules for all
+ * Computes the rules of each container that is named in `spec.rulesByContainer` or in `more`. The rules for all
  * remaining containers are under the key {@link OTHER_CONTAINERS}.
  */
 function resolveAll(

@@ -5,7 +5,7 @@ import type { PolicyException } from '../../resources/policy-exception.ts';
 import { readExceptionAuthors } from './exception-list.ts';
 import { exceptionKey } from './exceptions.ts';
 
-/** Who created an exception, and when. A field is undefined if the admission webhook has not recorded it. */
+/** Who created an exception, and when. A field is undefined if it was not recorded. */
 export interface Authorship {
   readonly user: string | undefined;
   /** The time at which the exception was created, in RFC 3339 format. */

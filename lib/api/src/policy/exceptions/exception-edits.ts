@@ -156,8 +156,8 @@ export function setTemporaryMonitor(
 /**
  * Sets the permanent mode of the containers that `scope` selects. For `monitor`, it adds an exception that keeps those
  * containers in monitor mode, with no end time. For `protect`, it removes the field `mode` from that exception, so that
- * the containers follow the policy's mode again. The exception itself stays only if it also has rules, such as allowed
- * paths.
+ * the policy and its other exceptions decide the mode again. The exception itself stays only if it also has rules, such
+ * as allowed paths.
  */
 export function setScopeMode(given: Exceptions, scope: ExceptionScope, mode: PolicyMode): PolicyException[] {
   // `protect --ready-after` may have added an exception that keeps the same containers in monitor mode. Remove it

@@ -13,8 +13,9 @@ export const END_NOTICE_MS = 24 * 3_600_000;
 export type ExceptedPolicySpec = WorkloadPolicySpec | ClusterWorkloadPolicy['spec'];
 
 /**
- * Whether users should be warned before an exception ends. There is no warning if the end changes no rule. There is
- * also none for temporary monitor mode or for an exception that lasts a day or less, because users expect those to end.
+ * Whether users should be warned before an exception ends. There is no warning if {@link changesRulesAtEnd} finds no
+ * change. There is also none for temporary monitor mode or for an exception that lasts a day or less, because users
+ * expect those to end.
  * @param since when the exception was created. Pass it for an exception in the spec, which does not record that time.
  */
 export function isEndAnnounced(
@@ -29,8 +30,9 @@ export function isEndAnnounced(
 }
 
 /**
- * Whether any container's rules or mode change when the exception ends. Nothing changes if the policy's own rules, or
- * exceptions that last longer, already give the same rules and mode to every container that this exception covers.
+ * Estimates whether any container's rules or mode change when the exception ends. Nothing is assumed to change if the
+ * policy's own rules, or exceptions that last longer, already contain the same rules and mode for every container that
+ * this exception covers.
  */
 export function changesRulesAtEnd(exception: PolicyException, spec: ExceptedPolicySpec): boolean {
   const outlasting = (spec.exceptions ?? []).filter(

@@ -62,8 +62,8 @@ export function namingOf({ kind, isControlled = false, runsOnce }: WorkloadOrigi
 
 /**
  * Returns the reason why an exception for a container should name its image, or `none` if it can name the workload.
- * Returns undefined for a built-in one-off kind, such as a Job or a bare pod. Those need no reason, because
- * `narrowestScope` always prefers the image for them.
+ * Returns undefined for a built-in one-off kind, such as a Job or a bare pod, unless the container is injected. Those
+ * kinds need no reason, because `narrowestScope` always prefers the image for them.
  */
 export function findImageReason(origin: WorkloadOrigin, container: string): WorkloadContainer['imageReason'] {
   const naming = namingOf(origin);

@@ -30,7 +30,8 @@ interface WaitingWorkload {
   readonly containers: readonly (readonly [container: string, image: string])[];
   /**
    * Whether one exception may put all of the workload's containers into monitor mode. It is false if one of the
-   * containers is already in protect mode, because that container would lose its protection.
+   * containers is already in protect mode, because that container would lose its protection. If the switch to protect
+   * mode also changes the rules, the field is true even then.
    */
   readonly isWhole: boolean;
 }
@@ -117,7 +118,10 @@ export function* isRunOfSwitch(before: SwitchedSpec, after: SwitchedSpec): Steps
   return isDeepStrictEqual(yield* listExceptionKeys(expected), laterKeys);
 }
 
-/** Returns a map key that is equal for exceptions which select the same namespace, workload, image and container. */
+/**
+ * Returns a map key that is equal for exceptions whose `namespace`, `workload`, `image` and `container` are spelled the
+ * same.
+ */
 export function scopeKey({ namespace, workload, image, container }: ExceptionScope): string {
   return JSON.stringify([namespace, workload?.kind, workload?.name, image, container]);
 }

@@ -83,7 +83,7 @@ const CODE_OPTION = /^-[a-zA-Z]*[ceEpr]$/;
 
 const CACHED_COMMANDS = 512;
 const structures = new Map<string, CommandStructure>();
-/** Caches the redacted arguments of each record, because every record is compared with all others of its caller. */
+/** Caches the redacted arguments of each record, because the same record can be read many times. */
 const redactedCommands = new WeakMap<readonly string[], readonly string[]>();
 
 /**
@@ -199,7 +199,7 @@ function readWord(raw: string): Piece {
 
 /**
  * Builds the token for a program's name. If the name is generated, as that of a temporary script is, it is stored as a
- * value that varies. Even so, a suggested rule never has a placeholder for a program.
+ * value that varies. Even so, `toShellEntry` refuses to replace a token of the kind `program` with a placeholder.
  */
 function toProgram(raw: string): Piece {
   const word = removeQuotes(raw);

@@ -62,7 +62,7 @@ export type Answer =
   /** No rule is suggested, because the command extends another known command, as an injected command would. */
   | { readonly kind: 'leftOut'; readonly why: string }
   /**
-   * No rule can safely allow the commands. The `cause` is one of these:
+   * No safe rule was found for the commands. The `cause` is one of these:
    * - `varies`: the next command will differ, and no safe placeholder covers the difference.
    * - `openShell`: the arguments do not show what runs.
    * - `tooLong`: the kernel cannot compare the command.
@@ -293,8 +293,8 @@ function withinRoom<Seen extends SeenCommand>(
 
 /**
  * Adds warnings to a suggested rule in which a placeholder replaces a redacted value. The user cannot see that value,
- * and it might be a whole command. So the user must approve the rule explicitly, unless the value is clearly only data,
- * as in `PGPASSWORD=VALUE`.
+ * and it might be a whole command. If {@link findHiddenCost} finds such a risk, the user must approve the rule
+ * explicitly.
  */
 function withCostOfRedaction<Seen extends SeenCommand>(
   offer: CommandSuggestion<Seen>,

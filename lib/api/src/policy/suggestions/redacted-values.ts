@@ -49,9 +49,9 @@ export function* describeCredential({ raw, value = '' }: Piece, word: string): G
 }
 
 /**
- * Returns the risk of replacing a command's redacted values with placeholders, or undefined if each value is clearly
- * only data. A value that contains a space could be a whole command. Redaction does not record which special characters
- * a value had, so any special character is assumed to be a space.
+ * Returns the risk of replacing a command's redacted values with placeholders, or undefined if no risk is recognised. A
+ * value that contains a space could be a whole command. Redaction does not record which special characters a value had,
+ * so any special character is assumed to be a space.
  */
 export function findHiddenCost(structure: CommandStructure): HiddenCost | undefined {
   for (const { piece, program } of listRedacted(structure)) {

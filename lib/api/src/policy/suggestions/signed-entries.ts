@@ -12,12 +12,13 @@ import { compileShellCommands } from '../../shell/table-compiler.ts';
 
 /**
  * A credential that begins with `-`, `+`, `@` or `=` needs extra rules. They may fill a container or policy only up to
- * this share of its limits, so that room is left for shell commands that have not been seen yet.
+ * this share of its limits, so that room is left for shell commands that have not been seen yet. The share does not
+ * apply if a recorded command needs the extra rules.
  */
 const USABLE_SHARE = 0.75;
 /**
  * The room that is assumed for all shell commands of a policy, counting repeats. Validation does not check this number,
- * but Kubernetes stores at most 1.5 MiB for an object.
+ * but by default Kubernetes stores at most 1.5 MiB for an object.
  */
 const MAX_REPEATED_CHARACTERS = 1024 * 1024;
 

@@ -8,7 +8,7 @@ const LAUNCHERS = toSet(
 );
 /**
  * Scripts that run a framework's tasks, as in `php console cache:clear`. These names are so common that they count only
- * when an interpreter runs them.
+ * when an interpreter runs them, or when the path matches {@link LAUNCHER_PATH}.
  */
 const LAUNCHER_SCRIPTS = toSet('console manage');
 /**
@@ -24,8 +24,8 @@ const VALUED_OPTIONS = toSet(
   '-A -c -C -d -e -W -X --app --cwd --directory --env --prefix --project --pythonpath --root --settings',
 );
 /**
- * How many words name the task, for the task runners that use more than one word. `rake` and `rails` run every argument
- * as a task. Other runners group their tasks, as in `wp db export`.
+ * How many words name the task, for the task runners that use more than one word. After `rake` and `rails`, any number
+ * of words count as tasks, except for `rails runner`. Other runners group their tasks, as in `wp db export`.
  */
 const TASK_WORDS: readonly (readonly [start: RegExp, count: number])[] = [
   [/^(?:rake |rails (?!runner$))/, Infinity],
@@ -39,9 +39,9 @@ const TASK_WORDS: readonly (readonly [start: RegExp, count: number])[] = [
 const TASK_NAME = /^[a-zA-Z][\w:./!-]+$/;
 
 /**
- * Returns the indexes of the words that choose a task, such as `migrate` in `python manage.py migrate`. The task's own
- * operands are not included. Launchers are recognised only by file name, and a task with attached arguments, such as
- * `mail[7]`, is not found.
+ * Returns the indexes of the words that choose a task, such as `migrate` in `python manage.py migrate`.
+ * {@link TASK_WORDS} says how many words are taken. Launchers are recognised only by their name or path, and a task
+ * with attached arguments, such as `mail[7]`, is not found.
  * @param words one command, beginning with its program
  */
 export function findTaskWords(words: readonly string[]): number[] {

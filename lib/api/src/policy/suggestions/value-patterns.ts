@@ -66,8 +66,8 @@ const PREFIXES = [
 const UP_TO_PATH = /^(?:[\w.]+=)?[a-z][a-z\d+:]*:\/\/(?:[\w.:%+@\0-]+@)?[\w.:,-]+[/?]/;
 
 /**
- * Caches whether a token holds a generated name, because `CommandSample` checks all kept commands again whenever a new
- * command arrives.
+ * Caches whether a token holds a generated name, because `CommandSample` can check the kept commands again when a
+ * similar command arrives.
  */
 const generatedPieces = new WeakMap<Piece, boolean>();
 
