@@ -146,11 +146,15 @@ export function Readiness({ readiness }: ShownWorkload) {
 
 /**
  * Returns the text that explains a workload's state: why it is or is not ready for protect mode, followed by its note.
- * If the note begins with the end of a temporary monitor mode, which a badge already shows, the whole note is left out.
+ * The end of a temporary monitor mode is left out of the note, because a badge already shows it.
  */
-export function describeNote({ note, openUntil, readiness }: ShownWorkload): string {
-  const isRepeat = openUntil !== undefined && note.startsWith('in monitor mode until ');
-  return toSentence([readiness?.reason ?? '', isRepeat ? '' : note].filter(Boolean).join('; '));
+export function describeNote({
+  note,
+  openUntil,
+  readiness,
+}: Pick<ShownWorkload, 'note' | 'openUntil' | 'readiness'>): string {
+  const rest = openUntil === undefined ? note : note.replace(/^in monitor mode until [^;]*(; )?/, '');
+  return toSentence([readiness?.reason ?? '', rest].filter(Boolean).join('; '));
 }
 
 /** Renders a button that ends a temporary monitor mode early, in every policy that it affects. */
