@@ -1,5 +1,5 @@
-// Reads the BPF map `seen`. The kernel sends an event only for the first occurrence of an exec, and counts the repeats
-// in this map.
+// Reads the BPF map `seen`. The kernel sends an event for the first occurrence of an exec, and counts the repeats in
+// this map. If the map evicts a counter, the next occurrence causes a new event.
 
 import { forEachPaced } from '../base/pacer.ts';
 import type { BootClock } from './boot-clock.ts';
@@ -10,7 +10,7 @@ import { Mode, SEEN_KEY_LAYOUT, SEEN_VALUE_LAYOUT } from './gen/abi.ts';
 import type { NativeMap } from './native.ts';
 
 /**
- * The agent reads only the exec counters that have changed since its previous read, and recognizes them by their
+ * The agent decodes only the exec counters that have changed since its previous read, and recognizes them by their
  * timestamps. It looks back this much further, because a preempted BPF program can store an old timestamp late, and
  * that change would otherwise be missed.
  */

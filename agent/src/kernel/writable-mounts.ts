@@ -71,7 +71,7 @@ export function createMountReader(): (pid: number, rootDevice: number) => MountF
  * same files are also under a writable mount, or in the writable layer of the container's root.
  *
  * Returns undefined if no volume may be trusted as read-only. That happens in these cases:
- * - The container's root is not an overlay.
+ * - The container's root is not an overlay, or `mounts` is empty because the mounts could not be read.
  * - The process has changed its root directory, which hides mounts from the agent.
  * - The BPF map cannot store the IDs, because there are too many or because one is 0.
  * @param locate resolves a path on the host
@@ -193,8 +193,8 @@ function isWithin(path: string, directory: string): boolean {
 
 /**
  * Guesses from the path names whether a mount exposes the files of `upper`, the writable layer of the container's root.
- * This is a fallback for when `upper` cannot be found on the host. That happens if the runtime has its own mount
- * namespace, or uses relative paths.
+ * This is a fallback for when `upper` cannot be found on the host. That happens, for example, if the runtime has its
+ * own mount namespace, or uses relative paths.
  */
 function mayShow({ root }: Mount, upper: string): boolean {
   const layer = `/${upper.split('/').slice(-2).join('/')}/`;

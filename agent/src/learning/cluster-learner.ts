@@ -206,9 +206,9 @@ class ClusterOutput implements LearningOutput {
     ]);
     if (this.#isSynced) for (const [track, paths] of this.#dirty) this.#reconcile(track, paths);
     await this.#writer.stop();
-    // `#writer.stop()` has just written the last paths into the proposals. The agent reports a path's execs to the
-    // controller only once the path is in its proposal. So go through the buffered paths again, or the execs of those
-    // last paths would be lost.
+    // `#writer.stop()` has just written the last paths into the proposals. While a path waits to be written, the agent
+    // does not report its execs to the controller. So go through the buffered paths again, or the execs of those last
+    // paths would be lost.
     for (const track of this.#tracks.all()) this.#reconcile(track, 'all');
     this.#options.counters.add('learned_paths_lost', this.#tracks.pending);
     this.#recorder.stop();

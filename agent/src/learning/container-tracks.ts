@@ -52,7 +52,10 @@ export interface Track extends Pick<BoundContainer, 'pid' | 'mountNamespace' | '
   rejected: boolean;
   /** The `namespace/name` of the container's proposal, once its workload is known. */
   proposal: string | undefined;
-  /** When the agent noticed that the container's proposal was deleted, in milliseconds since 1970, or 0 for never. */
+  /**
+   * When the agent noticed that the container's proposal was deleted, in milliseconds since 1970. It is 0 if the agent
+   * has noticed no deletion, or if the container began after the agent last saw the deleted proposal.
+   */
   proposalDeletedMs: number;
 }
 

@@ -31,8 +31,8 @@ import {
 } from './proposal-file.ts';
 
 /**
- * How long execs are collected before a proposal's file is written, so that the start of a container causes only one
- * write. `new` applies to a newly learned exec, and `repeat` to one that only raises a count.
+ * How long execs are collected before a proposal's file is written, so that execs in quick succession share one write.
+ * `new` applies to a newly learned exec, and `repeat` to one that only raises a count.
  */
 const WRITE_DELAY_MS = { new: 300, repeat: 5_000 };
 const RETRY_MS = 5_000;
@@ -70,7 +70,10 @@ export function createFileOutput(options: FileOutputOptions): LearningOutput {
   const proposals = new Map<string, Proposal>();
   /** The proposal of each container, by container ID. The value is undefined if the container cannot be learned. */
   const containers = new Map<string, Proposal | undefined>();
-  /** The `namespace/name` of every proposal in the directory. */
+  /**
+   * The `namespace/name` of the proposals that were in the directory at the agent's start, and of those that the agent
+   * has begun since. The agent does not notice when a user adds or removes a file.
+   */
   const stored = new Set<string>();
 
   const reject = (container: BoundContainer, problem: string): void => {
@@ -196,8 +199,8 @@ export function createFileOutput(options: FileOutputOptions): LearningOutput {
         firstSeen: known?.firstSeen ?? new Date(firstMs).toISOString(),
         lastSeen: new Date(lastMs).toISOString(),
       });
-      // If the proposal is full, the write can only raise the counts of paths that are already listed. That is not
-      // urgent, so use the longer delay of repeated execs.
+      // If the proposal is full, this exec adds no path to the allow-list. The write is then not urgent, so use the
+      // longer delay of repeated execs.
       queue.addAfter(proposal.key, WRITE_DELAY_MS[isFull ? 'repeat' : kind]);
     },
     isLearning: (containerId) => containers.get(containerId) !== undefined,

@@ -1,6 +1,6 @@
-// Learns which programs containers start. The kernel sends an event for the first exec of a program, and only counts
-// the later execs. This file combines the events with those counts. It passes the result to a `LearningOutput`, which
-// writes proposals either to files or to the API server.
+// Learns which programs containers start. The kernel sends an event for the first exec of a program, and normally only
+// counts the later execs. This file combines the events with those counts. It passes the result to a `LearningOutput`,
+// which writes proposals either to files or to the API server.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { toObservedCaller, type ReportedCall } from '@runtime-enforcer/api/learning/callers';
@@ -73,7 +73,7 @@ export interface LearnerOptions {
   readonly now?: () => number;
 }
 
-/** An exec whose repeats are counted. The path is kept here, because the kernel sends it only with the first exec. */
+/** An exec whose repeats are counted. The path is kept here, because the kernel's counters hold no paths. */
 interface Followed {
   readonly container: BoundContainer;
   readonly path: ExecutablePath;

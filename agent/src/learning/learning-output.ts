@@ -31,7 +31,7 @@ export interface LearningOutput {
   isLearning(containerId: string): boolean;
   /**
    * Called when the kernel has counted execs of a container, but the learner does not know which program they started.
-   * The kernel sends a path only with the first exec, and the learner may not have received that event yet, or may not
+   * The kernel's counters hold no paths, and the learner may not have received the event with the path yet, or may not
    * have kept the path.
    */
   resume?(container: BoundContainer): void;

@@ -36,7 +36,8 @@ export interface ObservationRecorder {
   start(): void;
   /**
    * Adds execs to what is recorded about a learned path, such as its count and its callers. Returns false, and records
-   * nothing, if the path is new and the node's limit on recorded paths is reached.
+   * nothing, if the path is new and the node's limit on recorded paths is reached. A new path with a count of 0 is
+   * ignored, and the result is then true.
    */
   add(proposal: ProposalName, path: LearnedPath, execs: ObservedExecs): boolean;
   /**

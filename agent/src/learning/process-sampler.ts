@@ -1,5 +1,5 @@
 // Finds out which programs keep running in a container, as opposed to those that run only during its start. To do so,
-// it lists the container's processes a few times after each new exec.
+// it lists the container's processes a few times after the container has started a new program.
 
 import { readlink } from 'node:fs/promises';
 import { isRestrictable, mayBeApplication } from '@runtime-enforcer/api/learning/callers';

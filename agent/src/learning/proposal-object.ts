@@ -63,8 +63,8 @@ function createProposal(
 }
 
 /**
- * Computes a proposal with the missing paths added and all other fields preserved. Returns `marked` instead if the
- * proposal is marked for promotion.
+ * Computes a proposal with the missing paths added. If `mayAdopt` is set, it also fills in a missing reference to the
+ * owner. Returns `marked` instead if the proposal is marked for promotion.
  * @throws UnusableProposalError, TerminatingProposalError
  */
 function updateProposal(

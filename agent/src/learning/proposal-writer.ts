@@ -46,8 +46,8 @@ const MAX_CONCURRENT = 2;
 
 export interface WriterTimings {
   /**
-   * How long the agent collects learned paths before it writes them, so that the start of a container causes only one
-   * write. The actual delay is random, between 0.5 and 1.5 times this value.
+   * How long the agent collects learned paths before it writes them, so that paths that are learned in quick succession
+   * share one write. The actual delay is random, between 0.5 and 1.5 times this value.
    */
   readonly debounceMs: number;
   /** Minimum interval between two writes of one proposal. */

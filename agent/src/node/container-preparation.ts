@@ -80,8 +80,8 @@ export class ContainerPreparation {
 
   /**
    * Waits, for at most `budgetMs`, until the agent has what it needs to bind a new container: the policies and, if they
-   * depend on it, the pod from the API server. Returns false if the policies are still loading or the node's running
-   * containers are still being bound. The agent might then not answer StartContainer in time.
+   * depend on it, the pod from the API server. Returns false if the time runs out during the wait for the policies or
+   * for the binding of the node's running containers. The agent might then not answer StartContainer in time.
    */
   async prepareCreation(pod: NriPodSandbox, container: NriContainer, budgetMs: number): Promise<boolean> {
     const { policies, identities, initRuns } = this.#parts;

@@ -28,7 +28,8 @@ import { forEachPaced } from '../base/pacer.ts';
 
 /**
  * How often the agent looks for new containers in the kubelet's directory of container logs, if it cannot watch that
- * directory. If it can watch the directory, it scans the cgroups at most this long after a new log has appeared.
+ * directory. If it can watch the directory, this is the delay between the appearance of an unknown container's log and
+ * the scan of the cgroups.
  */
 const POLL_MS = 500;
 /** The delay before the first scan of the cgroups. By then, the runtime has usually sent its containers. */

@@ -1,7 +1,7 @@
 // Reads the kernel's counters of execs and violations. The counters are kept by "slot", the index of a container's
 // entry in the `containers` map. When a counter changes, the kernel sends a notification for its slot, which the code
-// calls a "mark". Only those slots are read, except that all slots are read once a minute in case a notification was
-// lost.
+// calls a "mark". A marked slot is included in the next two readings. All slots are read about once a minute, in case a
+// notification was lost.
 
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
@@ -14,7 +14,7 @@ import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts'
  * counters. It limits how often a container's counts are reported.
  */
 const READING_MS = 3_000;
-/** The counters of all containers are read at least this often, in case a notification from the kernel was lost. */
+/** The counters of all containers are read about this often, in case a notification from the kernel was lost. */
 const FALLBACK_MS = 60_000;
 
 type ContainerSlot = Pick<BoundContainer, 'slot' | 'generation'> & { readonly container: BoundContainer };
@@ -36,13 +36,13 @@ interface CounterReadingParts {
    */
   seen: () => Promise<readonly SeenEntry[]>;
   /**
-   * Receives what the kernel has counted for one container under one policy. `total` is the number of all violations,
-   * and `seen` holds the counters of the individual programs that have changed.
+   * Receives what the kernel has counted for one container under one policy. `total` is the number of violations since
+   * the container got this `slot`, and `seen` holds the counters of the individual programs that have changed.
    */
   onContainer: (container: BoundContainer, slot: number, total: bigint, seen: readonly SeenEntry[]) => void;
   /**
-   * Called at the end of each reading, with the IDs of all known containers, including those that were not read this
-   * time.
+   * Called at the end of each successful reading, with the IDs of all known containers, including those that were not
+   * read this time.
    */
   onRead: (presentIds: ReadonlySet<string>) => void;
   onFailure: () => void;

@@ -26,7 +26,7 @@ export function handoverPath(lockPath: string): string {
 
 /** The socket on which the owner of a node receives handover requests. */
 export interface HandoverSocket {
-  /** Starts listening. Rejects with a {@link CommandError} if the socket cannot be created. */
+  /** Starts listening. Rejects if the socket cannot be created. */
   start(): Promise<void>;
   /** Stops listening. Open connections are still served. */
   stop(): void;
@@ -100,7 +100,7 @@ export type HandoverAnswer =
   /** The running agent has agreed to hand over. `ended` resolves when either side closes the connection. */
   | { readonly kind: 'accepted'; readonly predecessors: readonly string[]; readonly ended: Promise<void> }
   | { readonly kind: 'refused'; readonly reason: string }
-  /** Nothing listens on the socket, for example because the running agent is just starting or exiting. */
+  /** Connecting to the socket failed, for example because the running agent is just starting or exiting. */
   | { readonly kind: 'unreachable' }
   /** The running agent gave no valid answer, and keeps the node. */
   | { readonly kind: 'silent'; readonly reason: string };

@@ -16,8 +16,8 @@ export interface IdentitySource {
    */
   identify(container: IdentifiedContainer): ContainerIdentity;
   /**
-   * Whether the agent has only guessed a pod's workload or images, because neither this agent nor the previous one has
-   * read the pod from the API server. If the pod is new to the agent, this call also starts that read.
+   * Whether a pod's workload, or the image of one of its containers, is still a guess that the API server has not
+   * confirmed. If the pod is new to the agent, this call also starts reading the pod.
    */
   isProvisional(pod: PodNames): boolean;
   /**
@@ -41,7 +41,10 @@ export interface InitRunSource {
    * Records the runtime's list of pods and containers. Call it at each connection, before those containers are bound.
    */
   onConnected(pods: readonly NriPodSandbox[], containers: readonly NriContainer[]): void;
-  /** Waits until it is known when the init containers of these pods ran, but for at most `limitMs`. Never rejects. */
+  /**
+   * Waits until it is known when the init containers of these pods ran, but for at most `limitMs`. The wait for a pod
+   * also ends if the pod is gone or cannot be read. Never rejects.
+   */
   awaitPods(pods: readonly Pick<PodNames, 'podUid'>[], limitMs: number): Promise<void>;
 }
 

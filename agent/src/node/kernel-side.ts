@@ -31,8 +31,8 @@ import { createLoadLearning, type LoadLearning } from '../kernel/load-learning.t
 
 /**
  * When the agent returns the free memory of its C heap to the operating system. Loading the eBPF program leaves several
- * MiB of such memory. The agent first does so `first` milliseconds after its start, when V8 has run its first garbage
- * collection, and then every `next` milliseconds.
+ * MiB of such memory. The agent first does so `first` milliseconds after loading the program, and then every `next`
+ * milliseconds.
  */
 const TRIM_MS = { first: 20_000, next: 300_000 };
 
@@ -63,7 +63,8 @@ export interface OpenKernelHandles extends KernelHandles {
 /** A node that meets the agent's requirements. */
 export interface SupportedNode {
   /**
-   * The path of the lock file. The agent that holds this lock owns the node, and only that agent writes the BPF maps.
+   * The path of the lock file. The agent that holds this lock owns the node and manages its BPF maps. The commands
+   * `agent override` and `agent release` work without the lock.
    */
   readonly lockPath: string;
   /**

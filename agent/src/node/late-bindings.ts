@@ -16,8 +16,9 @@ interface LateBindingParts {
   readonly notices?: ContainerNotices | undefined;
   readonly counters: AgentCounters;
   /**
-   * Compares the programs that a container already runs with its policies. It is called for every container that was
-   * bound while it ran, even if the metric `containers_bound_late` does not count that container.
+   * Compares the programs that a container already runs with its policies. It is called for each container that is
+   * passed to `onFoundRunning` or `onPolicyLoaded`, even if the metric `containers_bound_late` does not count that
+   * container.
    */
   readonly check: (container: LateContainer) => void;
 }
@@ -48,8 +49,8 @@ export class LateBindings {
   }
 
   /**
-   * Reports a running container that the agent has bound after loading a policy. The container counts as bound late if
-   * its pod's label names that policy. Another policy, such as a cluster policy, counts only if it is older than the
+   * Reports a running container that the agent has bound after loading a policy. The container can count as bound late
+   * if its pod's label names that policy. Another policy, such as a cluster policy, counts only if it is older than the
    * container and the starting agent is still loading its first policies.
    */
   onPolicyLoaded(container: LateContainer): void {

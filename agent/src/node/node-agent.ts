@@ -221,8 +221,8 @@ export class NodeAgent {
   }
 
   /**
-   * Stops all work, after reading the kernel's counts of violations and learned programs one last time. The eBPF
-   * program and its maps stay open.
+   * Stops handling containers, and then reads the kernel's counts of violations and learned programs one last time. The
+   * eBPF program and its maps stay open.
    */
   async stop(): Promise<void> {
     await this.#containerWatch.stop();

@@ -120,7 +120,8 @@ export function createPolicyApplier(parts: {
         failed.delete(key);
         // An edit can change which pods the policy covers, for example from `allPods` to only the pods that name it. If
         // the policy now covers fewer pods, first unbind the pods that it no longer covers, so that they never get the
-        // new rules. If it covers more pods, first load the new rules, so that the added pods never get the old rules.
+        // new rules. If it covers more pods, first try to load the new rules, because the added pods would otherwise
+        // get the old rules in the meantime.
         const growth = reachOf(policy.spec) - reachOf(applied.get(key) ?? policy.spec);
         let concerned = growth > 0 ? undefined : updateImplicit(key, policy);
         if (growth < 0) {

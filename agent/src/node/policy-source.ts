@@ -31,9 +31,9 @@ export interface UnreadPolicy {
  */
 export interface PolicySource {
   /**
-   * Fetches and loads the policies of a starting pod, before any other policies. It waits only briefly for the API
-   * server's answer. If a policy arrives in that time, it also waits until the policy is in the kernel. The caller can
-   * then use `existence` and `unreadIn` to see whether a policy is still missing.
+   * Fetches and loads the policies of a starting pod, with priority over those that are fetched in the background. It
+   * waits only briefly for the API server's answer. If a policy arrives in that time, it also waits until the policy is
+   * in the kernel. The caller can then use `existence` and `unreadIn` to see whether a policy is still missing.
    */
   prepare(pod: PolicyUser): Promise<void>;
   /**
@@ -52,8 +52,9 @@ export interface PolicySource {
    */
   anticipate(containers: Iterable<PolicyUser>): void;
   /**
-   * Resolves when the agent has tried to load every policy of the pods that were running at its start, whether or not
-   * that succeeded. The field is absent if all policies are loaded before the agent connects to the runtime.
+   * Resolves when the agent has fetched the policies that its pods need, and has tried to load them into the kernel. It
+   * stays pending while one of those policies cannot be fetched. The field is absent if all policies are loaded before
+   * the agent connects to the runtime.
    */
   readonly complete?: Promise<void>;
   /**

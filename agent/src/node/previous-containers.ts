@@ -2,8 +2,8 @@
 // and the runtime forgets a container that has ended. With this file, the next agent can still report the violations of
 // a container that ended while no agent ran.
 //
-// The file is never used to bind a container. It is updated at least once a minute and when the agent exits, so after a
-// crash it can lack the containers of the last minute.
+// The file is never used to bind a container. It is updated after each reading of the kernel's counters. The readings
+// can be about a minute apart, so after a crash the file can lack the containers of the last minute.
 
 import { join } from 'node:path';
 import { POLICY_ROLES } from '@runtime-enforcer/api/policy/applied-policies';
@@ -61,7 +61,7 @@ export class PreviousContainers {
   readonly #file: string;
   /** The containers that the previous agent stored. They are kept until {@link takeEnded} is called. */
   #previous: readonly StoredContainer[] = [];
-  /** The containers that the file holds now, or undefined if its content is not known. */
+  /** The containers that the file holds once the pending writes have ended, or undefined if that is not known. */
   #stored: readonly BoundContainer[] | undefined;
   #writing: Promise<void> = Promise.resolve();
 

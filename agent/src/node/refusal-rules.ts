@@ -1,6 +1,6 @@
 // Decides whether the agent may stop a container from starting when it cannot enforce the container's policy. That
-// depends on the policy, and on the variables `NRI_FAILOPEN` and `POLICY_FAILOPEN`. While a new agent takes the node
-// over from an old one, both use this code, so that they stop the same containers.
+// depends on the policy, and on the variables `NRI_FAILOPEN` and `POLICY_FAILOPEN`. A new agent also uses this code
+// while it takes the node over from an old one.
 
 import {
   isStaticPod,
@@ -60,8 +60,9 @@ export class RefusalRules {
 
   /**
    * Returns a policy in protect mode that applies to the pod's namespace, but that the agent has not fetched yet. Such
-   * a policy keeps the pod's containers from starting, unless `NRI_FAILOPEN` is true. Static pods and pods on the host
-   * network always get undefined, because a node may need those pods in order to become ready.
+   * a policy keeps the pod's containers from starting, unless `NRI_FAILOPEN` is true or the pod is one of Runtime
+   * Enforcer's own. Static pods and pods on the host network always get undefined, because a node may need those pods
+   * in order to become ready.
    */
   unreadProtection(pod: NriPodSandbox, container: NriContainer): UnreadPolicy | undefined {
     if (isStaticPod(pod.annotations) || pod.hostNetwork === true || container.hostNetwork === true)

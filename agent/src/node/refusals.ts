@@ -1,5 +1,5 @@
 // Writes the messages that explain why the agent does not let a container start. It also remembers such containers, so
-// that each is reported once, and not at every retry of the kubelet.
+// that they are not reported at every retry of the kubelet.
 
 import type { AppliedPolicy, PolicyRole, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
@@ -89,7 +89,7 @@ export function policyReason(
 
 /**
  * Remembers the containers that the agent did not let start. The kubelet retries such a container again and again, and
- * the agent reports it only once.
+ * the agent does not repeat its report while the kind of problem stays the same.
  */
 export interface RefusalMemory {
   /**

@@ -12,7 +12,7 @@ import { ensureDirectory } from '../base/writable-directory.ts';
 const NAME = 'released';
 /**
  * How often the agent looks for the file that `agent release` creates, if it cannot watch the file's directory. If it
- * can watch the directory, it looks only every `FALLBACK_MS`.
+ * can watch the directory, it looks when the file changes, and every `FALLBACK_MS`.
  */
 const POLL_MS = 1_000;
 const FALLBACK_MS = 60_000;

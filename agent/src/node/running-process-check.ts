@@ -45,7 +45,10 @@ export interface RunningProcessCheck {
    * monitor to protect.
    */
   addChanged(container: BoundContainer, key: string, previous: WorkloadPolicySpec): void;
-  /** Resolves when all added containers are checked. */
+  /**
+   * Resolves when all added containers are checked. It does not wait for the repeated checks of processes that look
+   * like `runc init`.
+   */
   settled(): Promise<void>;
 }
 
@@ -132,8 +135,8 @@ export function createRunningProcessCheck(parts: {
    * Keeps checking the processes that look like `runc init`, with which the runtime starts a command in a running
    * container. A real one soon executes its command, which the kernel checks, so it needs no report. But a tenant can
    * imitate such a process. An imitation keeps running, or leaves behind a child that runs the same file, and is then
-   * reported. Each check finds the processes again by their parent's ID and not by their own, so that an imitation
-   * cannot escape by forking.
+   * reported. Each check finds the processes again by their parent's ID and not by their own, because an imitation can
+   * get a new ID by forking.
    */
   const followEntering = async (check: Check, first: readonly EnteringProcess[]): Promise<void> => {
     const message =
@@ -187,8 +190,8 @@ export function createRunningProcessCheck(parts: {
       const decision = decide(rules, attempt, pathBytesMax);
       if (decision.outcome !== 'violation') continue;
       const before = earlier && decide(earlier, attempt, pathBytesMax);
-      // If the previous version of the policy did not allow this program either, the program has already been reported.
-      // Report it again only if the mode has changed from monitor to protect.
+      // If the previous version of the policy did not allow this program either, the program has normally been reported
+      // already. Report it again only if the mode has changed from monitor to protect.
       if (before?.outcome === 'violation' && (before.action === 'protect' || decision.action === 'monitor'))
         continue;
       const executablePath = displayExecutable(file.path, file.kind);

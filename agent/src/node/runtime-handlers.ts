@@ -1,8 +1,8 @@
 // Decides for each container whether it may start. If the container's policy cannot be enforced, the agent "refuses"
 // the container: it answers the runtime's CreateContainer or StartContainer call with an error. `NRI_FAILOPEN` and
 // `POLICY_FAILOPEN` let such containers start instead. A policy that the pod's label does not name leads to a refusal
-// only in protect mode, and never for a static pod or a pod on the host network. This file also unbinds the containers
-// that have ended.
+// only in protect mode or in temporary monitor mode, and never for a static pod or a pod on the host network. This file
+// also unbinds the containers that have ended.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PolicySelection, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
@@ -324,8 +324,8 @@ class StartGate {
   }
 
   /**
-   * Makes the kernel deny all execs of a container that must not start. Answering StartContainer with an error is not
-   * enough, because CRI-O starts the container anyway.
+   * Tries to make the kernel deny all execs of a container that must not start. Answering StartContainer with an error
+   * is not enough, because CRI-O starts the container anyway.
    */
   async #denyExecs(pod: NriPodSandbox, container: NriContainer, reason: string): Promise<void> {
     const { binder, notices, counters, log } = this.#parts;

@@ -14,7 +14,7 @@ const TIMEOUT_MS = 5_000;
 const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
 
 export interface StatusSocket {
-  /** Starts listening. Rejects with a {@link CommandError} if the socket cannot be created. */
+  /** Starts listening. Rejects if the socket cannot be created. */
   start(): Promise<void>;
   stop(): Promise<void>;
 }

@@ -23,7 +23,8 @@ function findCause(
   policies: Pick<PolicySource, 'unreadIn'>,
 ): UncheckedCause | undefined {
   // The state `refused` means that the agent told the runtime not to start the container. If such a container has an
-  // entry in the `containers` map (`slot` is not 0), the kernel denies all its execs, so it does not run unchecked.
+  // entry in the `containers` map (`slot` is not 0), the kernel checks its execs against an empty allow-list, so it
+  // does not run unchecked.
   if (state === 'refused') return slot === 0 ? 'refused' : undefined;
   if (state === 'notEnforceable') return 'notEnforceable';
   if (policies.unreadIn(namespace).length > 0) return 'policyUnread';

@@ -8,9 +8,9 @@ import { createTtrpcClient, type TtrpcClient } from './ttrpc-client.ts';
 import { createTtrpcServer, type TtrpcCall } from './ttrpc-server.ts';
 
 /**
- * The agent stops reading from the socket while more than this many bytes wait to be sent. It checks the limit only
- * after writing a reply, and not after writing a call of its own. Pausing after a call could leave the agent and the
- * runtime each waiting for the other to read.
+ * The agent stops reading from the socket when more than this many bytes wait to be sent, and resumes when they have
+ * been sent. It checks the limit only after writing a reply, and not after writing a call of its own. Pausing after a
+ * call could leave the agent and the runtime each waiting for the other to read.
  */
 const REPLY_BACKLOG_MAX_BYTES = 1_048_576;
 
@@ -27,8 +27,8 @@ export interface NriConnection {
 
 /**
  * Wraps an NRI socket. Incoming calls are served on the logical connection `servedId`, outgoing calls use `calledId`,
- * and frames of other connections are dropped. Invalid input is reported to `onMalformed` and never throws. If the byte
- * stream itself is corrupt, the socket is also closed.
+ * and frames of other connections are dropped. An invalid request is reported to `onMalformed`. A corrupt byte stream
+ * is reported too, and closes the socket.
  */
 export function createNriConnection(options: {
   socket: Socket;
