@@ -18,8 +18,8 @@ const RECONNECT_MAX_MS = 5_000;
 
 /**
  * The longest delay between two attempts while nothing listens on the socket. Only the first such delay can be longer,
- * if earlier failures had raised the backoff. The limit is short because such attempts are cheap, and containers start
- * unchecked until an attempt succeeds.
+ * if earlier failures had raised the backoff. The limit is short because such attempts are cheap, and containers can
+ * start unchecked until an attempt succeeds.
  */
 const RECONNECT_UNREACHABLE_MAX_MS = 500;
 

@@ -11,7 +11,7 @@ import {
 import type { TtrpcFrame } from './ttrpc-frame.ts';
 import { toStatus, TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
 
-/** The largest number of calls that may be in progress on one connection. A real runtime makes one call at a time. */
+/** The largest number of calls that may be in progress on one connection. */
 export const MAX_CALLS_IN_PROGRESS = 256;
 
 export interface TtrpcCall {
@@ -26,7 +26,8 @@ export interface TtrpcCall {
 
 /**
  * Serves unary calls on one logical connection. Errors of `handle` become error replies. A malformed call also gets an
- * error reply and is reported to `onMalformed`. The returned function consumes received bytes and never throws.
+ * error reply and is reported to `onMalformed`. The returned function consumes received bytes, and throws only if
+ * `send` or `onMalformed` throws.
  */
 export function createTtrpcServer(options: {
   send: (message: Uint8Array) => void;

@@ -97,7 +97,10 @@ export interface OwnPod {
   readonly namespace: string;
 }
 
-/** Reads the options that apply only in a cluster. Throws a UsageError if one is invalid or missing. */
+/**
+ * Reads the options that apply only in a cluster. Throws a UsageError if one is invalid or missing. If the OTLP
+ * settings are invalid, it returns the problem in `otlp` instead.
+ */
 export function readClusterOptions(
   flags: Flags<keyof typeof CLUSTER_FLAGS>,
   environment: NodeJS.ProcessEnv,

@@ -4,9 +4,9 @@
 // A "run" is one pass through the init containers. After a reboot, the pod gets a new sandbox and has another run. The
 // agent either follows a run through the runtime's events, or reads it from the pod's status.
 //
-// A second run in the same sandbox is ignored, because an attacker can cause one by ending the application. If an init
-// container then ran `chown -R`, the attacker's files would count as changed by that init container, and would be
-// allowed.
+// Once the agent has recorded a complete run, it ignores a second run in the same sandbox, because an attacker can
+// cause a second run by ending the application. If an init container then ran `chown -R`, the attacker's files would
+// count as changed by that init container, and would be allowed.
 
 import {
   findSpan,
@@ -121,7 +121,7 @@ export class InitHistory {
   }
 
   /**
-   * Records the first start of a container, and returns whether that has changed the stored times.
+   * Records the first start of a container, and returns whether that may have changed the stored times.
    * @param readTime returns the start time, and is called only if the time is needed
    */
   addStart(container: string, sandboxId: string, readTime: () => number): boolean {

@@ -68,7 +68,8 @@ export class KnownPod {
   /** The latest request for the pod to the API server. It may still be in progress. */
   request: { readonly sentAtMs: number; readonly pod: Promise<Pod | undefined> } | undefined;
   /**
-   * The progress of finding the pod's workload for learning. It is undefined unless a container of the pod is learned.
+   * The progress of finding the pod's workload for learning. It is undefined until learning asks for that workload, and
+   * again after `PodCache.retainLookups` has discarded it.
    */
   lookup: Lookup | undefined;
 

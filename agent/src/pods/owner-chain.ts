@@ -16,7 +16,7 @@ export interface OwnedWorkload extends Controller {
   readonly proposalName: string;
 }
 
-/** The fields that the agent needs from an object that owns pods. Tenants control all of them. */
+/** The fields that the agent needs from an object that owns pods. Tenants can set all of them except `uid`. */
 export interface Owner {
   readonly uid: string | undefined;
   readonly controller: Controller | undefined;
@@ -44,7 +44,8 @@ function createOwnerKind(resource: WorkloadType, selects = isSelected): OwnerKin
 }
 
 /**
- * The built-in kinds that own pods directly. A Deployment or a CronJob owns pods only through a ReplicaSet or a Job.
+ * The built-in kinds that the agent accepts as direct owners of pods. A Deployment or a CronJob owns pods only through
+ * a ReplicaSet or a Job.
  */
 const POD_OWNERS: readonly OwnerKind[] = [
   { ...createOwnerKind(builtInType('ReplicaSet')), owner: createOwnerKind(builtInType('Deployment')) },
@@ -56,7 +57,7 @@ const POD_OWNERS: readonly OwnerKind[] = [
   },
 ];
 
-/** Returns the built-in kind of a pod's owner reference, or undefined if the owner is of no such kind. */
+/** Returns the built-in kind of a pod's owner reference, or undefined if that kind is not in `POD_OWNERS`. */
 export function podOwnerKind(claim: Controller): OwnerKind | undefined {
   return POD_OWNERS.find((known) => isOfKind(claim, known));
 }

@@ -1,9 +1,8 @@
 // Caches the pods of this node as the API server describes them. One cache and one retry queue serve two kinds of work:
 //
-// - A "read" finds the workload and the images, by which exceptions select containers. Every pod is read without delay.
+// - A "read" finds the workload and the images, by which exceptions select containers. It is not rate limited.
 // - A "lookup" finds and verifies the workload that owns a pod, so that the pod's programs go into the right proposal.
-//   It happens only for learning, is rate limited, and reuses the pod of a recent read. A failed lookup has no effect
-//   on enforcement.
+//   It happens only for learning, is rate limited, and reuses the pod of a recent read.
 
 import { EventEmitter, setMaxListeners } from 'node:events';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
@@ -19,8 +18,8 @@ import { lookUpWorkload, type PodIdentity } from './workload-lookup.ts';
 const MAX_PODS = 4_096;
 const QUEUE = { concurrency: 8, slowMs: 500, backOff: { baseMs: 500, maxMs: 30_000, jitter: 1 } };
 /**
- * The rate limit for the requests with which learning finds the workloads of pods. Without a limit, an agent that has
- * just started would send these requests for all its pods at once.
+ * The rate limit for the lookups with which learning finds the workloads of pods. One lookup can send several requests.
+ * Without a limit, an agent that has just started would send requests for all its pods at once.
  */
 const LOOKUP_RATE = { perSecond: 5, burst: 50 };
 /** The timeout of a request that is made for learning. It is long, because no container waits for the answer. */
@@ -79,7 +78,7 @@ export class PodCache extends EventEmitter<PodEvents> {
     this.#queue.start();
   }
 
-  /** Stops all requests. The results of finished requests stay available. */
+  /** Stops the queued reads and lookups. The results of finished requests stay available. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#queue.stop();

@@ -51,7 +51,7 @@ export type PodNames = Pick<IdentifiedContainer, 'namespace' | 'podName' | 'podU
 
 export type RequestLimits = Pick<ApiRequest, 'signal' | 'timeoutMs'>;
 
-/** The fields that the agent needs from a pod. Tenants control all of them. */
+/** The fields that the agent needs from a pod. Tenants can set or influence most of them. */
 export interface Pod extends OwnedPod {
   readonly namespace: string;
   readonly isTerminating: boolean;

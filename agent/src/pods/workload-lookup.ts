@@ -118,8 +118,8 @@ async function verify(
       return { kind: 'verified', owner, workload: toOwnedWorkload(kind, pod.namespace, name, uid) };
     return createRejection('forged', `${claimText}, which does not select its labels`);
   }
-  // The pod's owner does not exist. That is normal while a workload is being deleted, because Kubernetes deletes the
-  // owner before its pods. So report a forged owner only if the pod still exists and is not terminating.
+  // The pod's owner does not exist. That is normal while a workload is being deleted, because by default Kubernetes
+  // deletes the owner before its pods. So report a forged owner only if the pod still exists and is not terminating.
   const current = pod.isTerminating ? pod : await lookup.readPod();
   if (current === undefined || current.isTerminating) return deleted(lookup.names);
   return createRejection('forged', `${claimText} with the uid ${uid}, which does not exist`);

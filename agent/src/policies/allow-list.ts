@@ -193,8 +193,8 @@ export function createAllowLists(
       const isLoaded = list.id !== 0;
       if (isLoaded) {
         await grace.passed();
-        // When a policy is replaced, all its old allow-lists get here at the same moment. Unloading patterns takes
-        // processor time, so pause between those allow-lists to keep the event loop responsive.
+        // When a policy is replaced, many of its old allow-lists can get here at the same moment. Unloading patterns
+        // takes processor time, so pause between those allow-lists to keep the event loop responsive.
         if (list.patterns.length > 0) await pace();
         await unload(list);
       }

@@ -16,8 +16,8 @@ import { toPatternEntries } from './pattern-entries.ts';
 /** Encoding a pattern takes about as long as encoding this many paths. */
 const PATTERN_WEIGHT = 8;
 /**
- * The value that is stored with an ordinary path in the BPF maps of allowed paths. A path that may match only in a
- * ConfigMap or Secret volume has the value `ALLOWED_IF_SHORTENED` instead. Earlier agent versions wrote 0x01010101 for
+ * The value that is stored with an ordinary path in the BPF maps of allowed paths. A path in
+ * {@link ListPaths.shortened} has the value `ALLOWED_IF_SHORTENED` instead. Earlier agent versions wrote 0x01010101 for
  * ordinary paths.
  */
 const ORDINARY = 0;
@@ -46,8 +46,9 @@ export function describeContent(keyBytes: number): string {
 export interface ListPaths {
   readonly paths: Uint32Array;
   /**
-   * Paths that match only files in ConfigMap and Secret volumes. For example, `/health/ping.sh` here matches
-   * `/health/..2026_03_01_08_00_00.1/ping.sh`, because the BPF program removes the kubelet's dated directory.
+   * Paths that match only files below the kubelet's dated directory on a read-only mount, as in a ConfigMap volume. For
+   * example, `/health/ping.sh` here matches `/health/..2026_03_01_08_00_00.1/ping.sh`, because the BPF program removes
+   * that directory from the path.
    */
   readonly shortened: Uint32Array;
   /** The paths with wildcards, in sorted order. */

@@ -4,7 +4,8 @@
 import { toError } from '@runtime-enforcer/api/base/errors';
 
 /**
- * The maximum size of a batch, in paths. Larger batches need fewer system calls, but make other writers wait longer.
+ * The maximum size of a batch, in paths, unless a single allow-list is larger. Larger batches need fewer system calls,
+ * but make other writers wait longer.
  */
 const BATCH_WEIGHT_MAX = 8_192;
 /** The number of batches in progress at once. With two, the kernel processes one batch while the next is prepared. */

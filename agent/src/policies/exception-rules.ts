@@ -1,6 +1,6 @@
 // Computes what the kernel must enforce on a container to which exceptions apply. When an exception starts or ends, the
-// agent loads the new allow-list if that has changed, rewrites the container's entry in the `policies` map, and does
-// not have to bind the container again.
+// agent loads the new allow-list if that has changed, rewrites the container's entry in the `policies` map, and usually
+// does not have to bind the container again.
 //
 // An exception that sets monitor mode for a limited time needs no write when it ends. The agent stores protect mode
 // together with the exception's end time, and the kernel denies nothing until that time.

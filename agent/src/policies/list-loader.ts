@@ -23,7 +23,7 @@ export interface ListLoader {
   loadNeeded(entry: PolicyEntry, list: AllowList): Promise<void>;
   /**
    * Returns an error if using the `wanted` allow-lists would give the policy's namespace more than its share of the BPF
-   * maps. Copies of cluster policies always pass.
+   * maps. Copies of cluster policies always pass, and so does a change that needs no additional entries.
    */
   checkShare(entry: PolicyEntry, wanted: readonly AllowList[]): Error | undefined;
 }
@@ -73,7 +73,8 @@ export function createListLoader(
    * Makes room for `list` in a full BPF map, by unloading allow-lists that no container uses. Returns whether it
    * unloaded any. It starts with the namespace that has the most entries in the map, and takes cluster policies last.
    * @param isNeeded whether a container needs `list`. If not, a namespace loses allow-lists only if it has more entries
-   * than the namespace of `list` would have after loading it.
+   * than the namespace of `list` would have after loading it. If `entry` is the copy of a cluster policy, any namespace
+   * can lose allow-lists.
    */
   const makeRoom = async (entry: PolicyEntry, list: AllowList, keyBytes: number, isNeeded: boolean) => {
     const all = Array.from(entries.all());

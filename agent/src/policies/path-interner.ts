@@ -1,4 +1,4 @@
-// Saves memory by storing each path only once, because most policies list the same paths.
+// Saves memory by storing each path only once, because policies often list the same paths.
 
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { executablePathBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
@@ -74,9 +74,9 @@ const MAX_PATHS = 100_000;
 export type PathSharing = (policy: WorkloadPolicy) => Steps<WorkloadPolicy>;
 
 /**
- * Returns a function that replaces equal paths in parsed policies with one shared string, to save memory. The shared
- * string is a copy of the parsed one. The parsed string can be a substring of the policy's source text, and V8 would
- * then keep that whole text in memory.
+ * Returns a function that replaces equal `allowed` paths in the `rulesByContainer` of parsed policies with one shared
+ * string, to save memory. The shared string is a copy of the parsed one. The parsed string can be a substring of the
+ * policy's source text, and V8 would then keep that whole text in memory.
  */
 export function createPathSharing(): PathSharing {
   let known = new Map<string, ExecutablePath>();

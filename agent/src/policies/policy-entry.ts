@@ -203,9 +203,9 @@ export class PolicyEntries {
   }
 
   /**
-   * Switches all containers of a policy to the allow-lists and mode of its latest version. Those allow-lists must
-   * already be loaded. If a write to the kernel fails, it switches the containers back, and returns the state `failed`.
-   * Never throws.
+   * Switches each rule that the latest version of a policy still has to the allow-list and mode of that version. Those
+   * allow-lists must already be loaded. If a write to the kernel fails, it switches the containers back, and returns
+   * the state `failed`. Never throws.
    */
   enforce(entry: PolicyEntry): PolicyState {
     const wanted = Array.from(entry.rules.values()).filter((rule) => rule.isWanted);
@@ -254,7 +254,8 @@ export class PolicyEntries {
   /**
    * Applies a policy's current rules to the policy IDs that an older agent gave to the containers of several workloads.
    * If all containers with such an ID need the same rules, the ID's entry in the `policies` map is overwritten, so that
-   * no container has to be bound again. Otherwise the entry is left as it is. Never throws.
+   * no container has to be bound again. The entry is left as it is if they need different rules, or if the rules have
+   * exceptions and the containers differ in workload or image. Never throws.
    * @param unclaimed the policy IDs to leave alone, because containers that the agent has not seen yet may use them
    */
   updateShared(entry: PolicyEntry, unclaimed: Pick<ReadonlySet<number>, 'has'>): void {
@@ -559,8 +560,8 @@ export function commonInForce(
 /**
  * Returns the `defaultRules` that the previous agent probably enforced. A new container needs them if this agent has
  * failed to load the policy. The BPF maps do not say which allow-list came from `defaultRules`. So this function looks
- * at the running containers that the policy does not list by name. If the kernel enforces the same rules on all of
- * them, it returns those rules, and otherwise undefined.
+ * at the running containers that the policy does not list by name, and that have no exceptions. If the kernel enforces
+ * the same rules on all of them, it returns those rules, and otherwise undefined.
  */
 export function findInheritedDefault(
   { rules, specInForce }: PolicyEntry,

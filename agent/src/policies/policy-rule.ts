@@ -31,9 +31,9 @@ export type RuleScope =
   | { readonly kind: 'subject'; readonly subject: ExceptionSubject }
   /**
    * A group of containers to which an older agent gave the same policy ID, although they may belong to different
-   * workloads. As long as they all need the same allow-list and mode, they keep that ID, and the agent updates its
-   * entry in the `policies` map. A container that needs something else gets another ID. `followed` holds the rule that
-   * each of these containers would have without the shared ID.
+   * workloads. As long as they all need the same allow-list and mode, they normally keep that ID, and the agent updates
+   * its entry in the `policies` map. A container that needs something else gets another ID. `followed` holds the rule
+   * that each of these containers would have without the shared ID.
    */
   | { readonly kind: 'shared'; readonly policyId: number; readonly followed: PolicyRule[] };
 

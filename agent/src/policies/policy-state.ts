@@ -14,8 +14,8 @@ export interface PolicyState {
   /** The reason why the state is `failed`. */
   readonly message?: string;
   /**
-   * The number of paths and patterns in the loaded allow-lists, summed over all containers of the policy. Paths that
-   * exceptions add are not counted.
+   * The number of entries, such as paths and patterns, in the loaded allow-lists, summed over `rulesByContainer` and
+   * `defaultRules`. Entries that exceptions add are not counted.
    */
   readonly paths: number;
   /**

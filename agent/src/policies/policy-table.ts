@@ -224,8 +224,8 @@ export class PolicyTable {
 
   /**
    * Takes over the policy ID that the previous agent gave to a running container, and returns a reference to it.
-   * Returns undefined if the ID is unknown, if it belongs to another policy or to other containers, or if the policy no
-   * longer restricts this container.
+   * Returns undefined if the ID is unknown, if this agent has already taken it over for another policy or for other
+   * containers, or if the policy no longer restricts this container.
    * @param slotCount how many entries of the `containers` map use this ID
    */
   inherit(
@@ -279,7 +279,7 @@ export class PolicyTable {
    * reference that the container uses now, and `acquired` is the reference for its real workload and image. If both
    * have the same allow-list, mode and flags, this method makes `inForce` and its policy ID point to the rule of
    * `acquired`. The container's entry in the `containers` map can then stay as it is. The method does nothing if
-   * another container uses either rule.
+   * another container uses either rule, or if `inForce` has an inherited ID of the kind `shared`.
    */
   redirect(inForce: RuleReference, acquired: RuleReference): void {
     const [from, to] = [this.#targets.get(inForce), this.#targets.get(acquired)];

@@ -29,12 +29,15 @@ const CLOCK_STEP_MS = 1_000;
  * {@link RuleSettings} with fields that are not part of the hash which the agent reports for the policy.
  */
 export interface KernelSettings extends RuleSettings {
-  /** Set if exceptions of the policy were applied. The rules are then valid only for one workload or image. */
+  /**
+   * Set if exceptions of the policy were applied, or if `withMonitoringOf` has changed the mode. The rules are then
+   * valid only for one workload or image.
+   */
   readonly hasExceptions?: true;
   /**
-   * The end of temporary monitor mode, in milliseconds since 1970. Until then the kernel denies nothing, even in
+   * The end of temporary monitor mode, in milliseconds since 1970. Until then the policy denies nothing, even in
    * protect mode. The kernel can store only one end time for each policy ID. So if `monitorUntilMs` is set too, this
-   * field is stored and `monitorUntilMs` is not.
+   * field is stored instead, unless its time has passed.
    */
   readonly openUntilMs?: number;
 }
@@ -46,7 +49,10 @@ export interface PolicyValue extends Omit<KernelSettings, 'ownMode'> {
   readonly hasPatterns?: boolean;
 }
 
-/** Allocates policy IDs, and writes their values in the `policies` map. A value of zero denies every exec. */
+/**
+ * Allocates policy IDs, and writes their values in the `policies` map. A value of zero means protect mode with an empty
+ * allow-list.
+ */
 export interface PolicyValues {
   /** Reserves a free policy ID. Returns undefined if all IDs are in use. */
   allocate(): number | undefined;
@@ -59,7 +65,10 @@ export interface PolicyValues {
   prepare(rule: object, settings: RuleSettings | undefined): void;
   /** Sets the allow-list, mode and flags of a policy ID in one atomic write. Throws a NativeError. */
   write(id: number, word: PolicyValue): void;
-  /** Sets the value of a policy ID to zero, which denies every exec. The ID stays allocated. Throws a NativeError. */
+  /**
+   * Sets the value of a policy ID to zero, which means protect mode with an empty allow-list. The ID stays allocated.
+   * Throws a NativeError.
+   */
   clear(id: number): void;
   /** Makes a policy ID available again. No container may still use the ID. */
   free(id: number): void;
@@ -202,8 +211,8 @@ export function createPolicyValues(
 
 /**
  * Reads from the kernel which mode a policy ID has now, including temporary monitor mode. Returns undefined if the ID
- * is unused. It ignores what the policy ID does not decide: the label with which a single pod can ask for monitor mode,
- * and the override that switches the whole node to monitor mode.
+ * is unused. It ignores what the policy ID does not decide, such as the label with which a single pod can ask for
+ * monitor mode, and the override that switches the whole node to monitor mode.
  */
 export function readModeInForce(
   { policies, monitorWindows }: Pick<KernelMaps, 'policies' | 'monitorWindows'>,

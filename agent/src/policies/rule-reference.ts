@@ -12,7 +12,10 @@ import { isSamePolicyValue } from './policy-values.ts';
 /** A container's reference to its rules in one policy. While it is held, `policyId` stays valid in the kernel. */
 export interface RuleReference {
   readonly policyId: number;
-  /** False if the policy restricts the container only through `unlistedContainers: deny`. */
+  /**
+   * False if the policy restricts the container only through `unlistedContainers: deny`. It is always true until this
+   * agent has loaded the policy itself.
+   */
   readonly listed: boolean;
   /** Whether the container's rules depend on whether a file comes from the image, for example with `drift: Deny`. */
   readonly checksImage: boolean;

@@ -72,8 +72,8 @@ function readContainerdDefaultRuntime(
   const name = textAt(cri, 'default_runtime_name') ?? 'runc';
   const handler = tableAt(cri, 'runtimes', name);
   const type = textAt(handler, 'runtime_type') ?? 'io.containerd.runc.v2';
-  // Only containerd's runc shim has the options `BinaryName` and `SystemdCgroup`. For any other shim, report the shim's
-  // name as the OCI runtime, such as `kata` for `io.containerd.kata.v2`, and leave the cgroup driver unknown.
+  // The agent reads `BinaryName` and `SystemdCgroup` only for containerd's runc shim. For any other shim, report the
+  // shim's name as the OCI runtime, such as `kata` for `io.containerd.kata.v2`, and leave the cgroup driver unknown.
   if (!RUNC_TYPE.test(type))
     return {
       ociRuntime: /^io\.containerd\.([\w-]+)\.v\d+$/.exec(type)?.[1] ?? name,
@@ -127,7 +127,7 @@ function tableAt(table: TomlTable | undefined, ...names: readonly string[]): Tom
   }, table ?? EMPTY);
 }
 
-/** Returns a string setting, or undefined if it is empty, because containerd and CRI-O treat that as unset. */
+/** Returns a string setting, or undefined if it is missing, empty or not a string. */
 function textAt(table: TomlTable | undefined, name: string): string | undefined {
   const value = table?.get(name);
   return typeof value === 'string' && value !== '' ? value : undefined;

@@ -33,8 +33,8 @@ export async function describeUnreportedContainers(proc = '/proc'): Promise<stri
 
 /**
  * Returns which tool created a container, such as Docker or Podman. `directory` is the /proc directory of the
- * container's `containerd-shim` or `conmon` process. Returns undefined for any other process, and for a container that
- * was created through CRI.
+ * container's `containerd-shim` or `conmon` process. Returns undefined for any other process, for a container that was
+ * created through CRI, and if the tool cannot be determined.
  */
 async function readCreator(directory: string): Promise<string | undefined> {
   const read = async (name: string) => await readFile(join(directory, name), 'utf8').catch(() => '');

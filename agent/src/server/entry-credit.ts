@@ -68,7 +68,8 @@ export class EntryCredit {
    * Returns what the next report to the controller may include.
    * - `all`: violations and learned execs, because the controller allows another report.
    * - `violations`: the controller allows no more reports, but one of a workload's first new violations is waiting. It
-   *   is sent anyway. All earlier violations go with it, because they are sent in order.
+   *   is sent anyway. Violations are sent in order, so the earlier ones are sent first, if necessary in several
+   *   reports.
    * - `none`: neither violations nor learned execs.
    * @param sentSequence the sequence number of the last violation that was sent
    */

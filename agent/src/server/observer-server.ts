@@ -1,5 +1,5 @@
 // Implements the agent's gRPC API, which serves this node's state, violations and learned execs to the controller and
-// the debugger. `Acknowledge` is the only call that changes anything.
+// the debugger. No call changes what the kernel enforces.
 
 import { digestWithRoles } from '@runtime-enforcer/api/policy/policy-digest';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
