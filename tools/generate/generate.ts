@@ -20,7 +20,7 @@ import { resourceReference } from './resource-reference.ts';
 
 const { values: options } = parseArgs({
   options: {
-    // With --check, the script writes nothing, and fails if a generated file is out of date.
+    // With --check, the script does not write the generated files, and fails if one of them is out of date.
     check: { type: 'boolean' },
     // With --release, the script first appends this version's new public names to released-interface.txt.
     release: { type: 'boolean' },

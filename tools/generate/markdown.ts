@@ -9,7 +9,7 @@ export function toCodeList(words: readonly unknown[]): string {
 
 /**
  * Turns a help text into a Markdown sentence: adds a full stop if it has none, and escapes the text. The first word is
- * capitalized if it consists of lower-case letters, unless it is a value such as `true` or `false`.
+ * capitalized if it consists of lower-case letters and a space follows, unless it is a value such as `true` or `false`.
  */
 export function toSentence(text: string): string {
   const capitalized = text.replace(

@@ -33,8 +33,8 @@ another agent still enforces on the same node, and after \`agent release\`. The 
 further metric, [\`runtime_enforcer_violations_total\`](telemetry.md#log-records-for-a-collector).`;
 
 /**
- * A dummy for any argument of the functions that register metrics. That is enough, because metrics read their values
- * only during a scrape, and this script never scrapes.
+ * A dummy for any argument of the functions that register metrics. That is enough, because this script needs only the
+ * descriptions of the metrics, and never scrapes their values.
  */
 const UNREAD: never = new Proxy({}, { get: () => UNREAD }) as never;
 

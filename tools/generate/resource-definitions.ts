@@ -71,6 +71,7 @@ export function elementOf(node: SchemaNode): {
 
 /**
  * Yields every field below a node, with its path, such as `spec.rulesByContainer.*.mode` or `status.violations[].id`.
+ * It does not descend into directly nested collections, such as a map of lists.
  */
 export function* fieldsOf(
   node: SchemaNode,

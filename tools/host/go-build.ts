@@ -1,8 +1,8 @@
 import { runHostCommand } from './host-command.ts';
 
 /**
- * The environment for all Go builds. They use the same flags so that they share Go's build cache. Collecting garbage
- * less often and omitting debug information makes them faster.
+ * The base environment of the Go builds. They use the same flags so that they share Go's build cache. Collecting
+ * garbage less often and omitting debug information makes them faster.
  */
 export const GO_BUILD_ENVIRONMENT = {
   CGO_ENABLED: '0',

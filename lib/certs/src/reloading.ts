@@ -64,7 +64,7 @@ export function createReloading(options: {
   const watch = async (): Promise<void> => {
     isWatched = (await Promise.all(watches.map((each) => each.follow()))).every(Boolean);
   };
-  /** Reads the files, and only then schedules the next read, so that slow reads do not pile up. */
+  /** Reads the files, and then schedules the next read. A change in a directory can start another read before then. */
   const run = async (): Promise<void> => {
     isDirty = false;
     if (!isWatched) await watch();

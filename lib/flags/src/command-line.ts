@@ -37,8 +37,9 @@ export type Flags<Name extends string> = ReturnType<typeof parseFlags<Name>>;
 
 /**
  * Parses flags as the Kubernetes components do: `--name=value`, `--name value`, or `--name` for true. If a flag is
- * repeated, the last value wins, unless `strict` is set. A value is validated only when the caller reads it through one
- * of the returned functions, so an invalid flag of a disabled feature does no harm.
+ * repeated, the last value wins, unless `strict` is set. Apart from the checks of `strict`, a value is validated only
+ * when the caller reads it through one of the returned functions, so an invalid flag of a disabled feature does no
+ * harm.
  *
  * @throws UsageError for an invalid command line. The returned functions throw it for an invalid value.
  */

@@ -41,7 +41,7 @@ export interface EventRecorderOptions {
 export interface EventRecorder {
   /** Queues an Event for writing, and returns at once. Never throws. */
   record(note: EventNote): void;
-  /** Resolves when every Event that was recorded so far has been written or lost. */
+  /** Resolves when every Event that was queued so far has been written or lost. */
   flush(): Promise<void>;
   /** Stops writing. The Events that are still queued are lost. */
   stop(): Promise<void>;

@@ -1,4 +1,4 @@
-/** The metadata of an object. Only the fields that this package reads are declared; the others are kept unchanged. */
+/** The metadata of an object. Only a few common fields are declared; the others are kept unchanged. */
 export interface ObjectMeta {
   readonly name: string;
   readonly namespace?: string;

@@ -1,5 +1,5 @@
-// The cache that a reflector fills, like client-go's Indexer. For each Kubernetes object, the cache keeps only the
-// value that a `transform` function derives from the object.
+// The cache that a reflector fills, like client-go's Indexer. For each Kubernetes object, the cache keeps the value
+// that a `transform` function derives from the object, instead of the object itself.
 
 import { type KubeObject, objectKey } from './kube-object.ts';
 

@@ -67,8 +67,8 @@ export function createPooledConfig(load: (config: KubeConfig) => void): PooledCo
     void dispatcher.close().then(() => retired.delete(dispatcher));
   }
 
-  // Overriding `createDispatcher` is the only way to make the library share connections. The method is private in the
-  // library's types, so a test checks that the library still has it.
+  // Override `createDispatcher` to make the library share connections. The method is private in the library's types, so
+  // a test checks that the library still has it.
   Object.defineProperty(config, 'createDispatcher', { value: dispatcherFor });
   return {
     config,
@@ -90,7 +90,7 @@ function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOption
   if (options.type === 'proxy') {
     const { uri, requestTls, connect } = options;
     // Like kubectl, verify an HTTPS proxy with the cluster's certificate authority. The system's authorities are
-    // accepted too, which is safe because the proxy only carries the encrypted tunnel.
+    // accepted too. That does not affect how the API server is verified inside the tunnel.
     const proxyTls = uri.startsWith('https:')
       ? withTrust({ ca: [requestTls.ca ?? [], readSystemAuthorities()].flat() })
       : {};
@@ -111,7 +111,7 @@ function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOption
     return create.call({ createDispatcherOptions: () => trusting }, cluster, agentOptions);
   }
   return new Agent({
-    // With HTTP/2, all requests share one connection, where an unread watch can block the other requests.
+    // With HTTP/2, requests share a connection, where an unread watch can block the other requests.
     allowH2: false,
     connections: MAX_CONNECTIONS,
     keepAliveTimeout: IDLE_MS,

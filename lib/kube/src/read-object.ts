@@ -6,7 +6,7 @@ import { isKubeObject, type KubeObject } from './kube-object.ts';
  * Reads one object from the API server.
  *
  * @returns undefined if the object or its resource type does not exist, or if the response is not an object with a name
- * @throws ApiError for every other status, ConnectionError
+ * @throws ApiError for every other status of 400 or more, ConnectionError
  */
 export async function readObject(
   client: Pick<ApiClient, 'request'>,

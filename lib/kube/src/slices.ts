@@ -1,6 +1,6 @@
-// Runs long computations in time slices of 2 ms, so that the event loop can serve the container runtime and the API
-// server in between. All computations of a process share each slice. The computation that has used the least time so
-// far runs next, so a short computation never has to wait until a long one ends.
+// Runs long computations in time slices of about 2 ms, so that the event loop can serve the container runtime and the
+// API server in between. All computations of a process share each slice. The computation that has used the least time
+// so far runs next, so a short computation can overtake a long one. A computation is paused only where it yields.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { toError } from '@runtime-enforcer/api/base/errors';

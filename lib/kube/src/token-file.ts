@@ -21,7 +21,7 @@ export function createTokenFileUser(name: string, path: string): User {
   return { name, authProvider: { name: PROVIDER, config: { path } } };
 }
 
-/** Returns the path of a KubeConfig user's token file, or undefined if the user has none. */
+/** Returns the path of the token file in a KubeConfig user's `authProvider`, or undefined if that names no file. */
 export function tokenPathOf(user: User): string | undefined {
   const provider = user.authProvider as
     | { readonly config?: { readonly path?: unknown; readonly tokenFile?: unknown } }

@@ -6,7 +6,7 @@ import type { RowReader } from './table.ts';
 
 /**
  * The size limit for one line of a watch, which is one event. It is far above the 1.5 MiB that etcd allows for an
- * object, so a longer line cannot be valid.
+ * object by default.
  */
 const MAX_LINE_BYTES = 16 * 1024 * 1024;
 /** After handling events for this long, a watch yields to the event loop. */
@@ -23,7 +23,7 @@ const MANAGED_FIELDS = /,"managedFields":\[[^"[\]]*(?:"[^"\\]*(?:\\.[^"\\]*)*"[^
 
 export interface WatchEvent {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK';
-  /** The object, usually without `managedFields`. In a bookmark, it has only a resource version and annotations. */
+  /** The object, usually without `managedFields`. In a bookmark, only its resource version and annotations matter. */
   readonly object: KubeObject;
 }
 

@@ -29,7 +29,7 @@ export interface WorkQueueOptions {
   readonly minIntervalMs?: number;
   /**
    * Awaited before each call of `process`, so that the caller can let other work use the event loop. Must not reject.
-   * If the key is added again during this wait, the key is still processed only once.
+   * `flush` skips this wait. If the key is added again during this wait, the key is still processed only once.
    */
   readonly beforeProcess?: () => Promise<void>;
   /** Called whenever the queue becomes idle, except after `stop`. Must not throw. */
@@ -37,7 +37,10 @@ export interface WorkQueueOptions {
   readonly backOff?: BackOffSettings;
   /** After this many consecutive failures a key is dropped; the default is 15. */
   readonly maxFailures?: number;
-  /** Called with each error of `process`. `retryMs` is undefined if the key will not be retried. Must not throw. */
+  /**
+   * Called with each error of `process`, except after `stop`. `retryMs` is undefined if the key will not be retried.
+   * Must not throw.
+   */
   readonly onFailure: (key: string, error: unknown, retryMs: number | undefined) => void;
 }
 
@@ -63,9 +66,9 @@ export interface WorkQueue {
    */
   addDebounced(key: string, debounce: { readonly quietMs: number; readonly maxMs: number }): void;
   /**
-   * Processes a waiting or delayed key now, regardless of `concurrency`, `minIntervalMs` and `beforeProcess`. Resolves
-   * when `process` has handled every earlier request for the key, with or without success, or when the queue has
-   * stopped.
+   * Processes a waiting or delayed key now, regardless of `concurrency`, `minIntervalMs` and `beforeProcess`. A running
+   * key first ends its run, and nothing runs before `start`. Resolves when `process` has handled every earlier request
+   * for the key, with or without success, or when the queue has stopped.
    */
   flush(key: string): Promise<void>;
   /** Whether the key is waiting or running. */
@@ -133,7 +136,10 @@ export function createWorkQueue(options: WorkQueueOptions): WorkQueue {
     delays.set(key, { timer, dueMs, latestMs });
   }
 
-  /** Queues the key for a worker unless it is running or throttled, and then starts queued keys on all free workers. */
+  /**
+   * Queues the key for a worker unless it is running or throttled, and then starts queued keys on all free workers. A
+   * key that `flush` waits for starts even if it is throttled or no worker is free.
+   */
   function dispatch(key: string): void {
     if (!isStarted) return;
     if (dirty.has(key) && !running.has(key)) {

@@ -36,9 +36,9 @@ const MAX_AGE_FOR_WATCH_MS = 120_000;
 const REPORT_SLICE_MS = 50;
 
 /**
- * Spreads the processing of all agents' reports over several iterations of the event loop. The loop runs no timer while
- * 1,024 or more sockets have data. If each report were processed as soon as it is read, a burst of violations could
- * hold the loop for so long that the leader's lease expires and the webhooks do not answer.
+ * Spreads the processing of all agents' reports over several iterations of the event loop. The loop postpones its
+ * timers while 1,024 or more sockets have data. If each report were processed as soon as it is read, a burst of
+ * violations could hold the loop for so long that the leader's lease expires and the webhooks do not answer.
  */
 const paceReports = createPacer(REPORT_SLICE_MS);
 

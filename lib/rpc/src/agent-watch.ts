@@ -25,7 +25,8 @@ const SILENCE_MS = 90_000;
 const MAX_UNREAD_MS = 5_000;
 /**
  * Limits how many connections to agents are being opened at the same time. The watches of all agents share this limit,
- * because they compete for the same event loop.
+ * because they compete for the same event loop. A watch that reconnects after its call has ended normally bypasses the
+ * limit.
  */
 const TURNS = new ConnectionQueue();
 
@@ -35,7 +36,7 @@ export interface WatchOptions {
   readonly signal: AbortSignal;
   /**
    * If this is set, the agent need not list the state of every policy. It may send a {@link PolicySummary} instead, in
-   * which one hash stands for all the policies that are ready.
+   * which one hash stands for many policies.
    */
   readonly summaries?: {
     readonly salt: string;

@@ -1,5 +1,5 @@
-// Limits the TLS handshakes of clients that are not authenticated yet, so that a flood of connections cannot keep the
-// controller from reaching the agent.
+// Limits the TLS handshakes of clients that are not authenticated yet, to make it harder for a flood of connections to
+// keep the controller from reaching the agent.
 
 import { createTokenBuckets } from '@runtime-enforcer/api/base/token-bucket';
 
@@ -43,7 +43,7 @@ export interface HandshakeAdmission<C> {
 
 /**
  * Creates the limiter for handshakes. When the total limit is reached, it evicts the oldest handshake instead of
- * rejecting the new one, so that stalled handshakes cannot lock out a new client.
+ * rejecting the new one, so that stalled handshakes from other addresses cannot lock out a new client.
  */
 export function createHandshakeAdmission<C>(limits: HandshakeLimits): HandshakeAdmission<C> {
   const addressOf = new Map<C, string>();

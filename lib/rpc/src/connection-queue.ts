@@ -1,5 +1,5 @@
 // Limits how many connections to agents are being opened at the same time. In this file, a "turn" is the permission to
-// make one attempt to connect.
+// make one attempt to connect. Attempts that ask for no turn are not limited.
 //
 // Opening a connection takes several milliseconds of CPU time. If a controller that is short of CPU starts thousands at
 // once, they all time out. The pings of the established connections then time out too, and everything starts again.
@@ -12,7 +12,7 @@ import { performance } from 'node:perf_hooks';
 const MAX_OPEN_TURNS = 64;
 /**
  * An attempt to connect stops counting towards `MAX_OPEN_TURNS` once the event loop has been idle for this long in
- * total since the attempt began. Such an attempt is only waiting for its agent, which costs no CPU time.
+ * total since the attempt began. Such an attempt is assumed to be waiting for its agent, which costs no CPU time.
  */
 const SPARE_MS = 250;
 

@@ -58,8 +58,8 @@ export function createMessageCodec<T extends object>(
 }
 
 /**
- * Calls `write` with a protobuf writer, and returns the bytes written. One writer is reused for all messages, because a
- * new writer would have to copy its buffer each time the buffer grows.
+ * Calls `write` with a protobuf writer, and returns the bytes written. The writer is usually reused for the next
+ * message, because a new writer would have to copy its buffer each time the buffer grows.
  */
 function written(write: (writer: protobuf.Writer) => void): Uint8Array {
   const writer = spareWriter ?? protobuf.Writer.create();

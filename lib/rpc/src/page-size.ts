@@ -18,8 +18,8 @@ export function encodedBytesAtMost(value: unknown): number {
 }
 
 /**
- * The default size limit for one page of a gRPC list. Only a page with a single entry may be larger. The limit is far
- * below that of gRPC, so that encoding a page blocks the event loop for only a few milliseconds.
+ * The default limit for the estimated size of the entries in one page of a gRPC list. A single entry may exceed it. The
+ * limit is far below that of gRPC, so that encoding a page blocks the event loop only briefly.
  */
 const PAGE_BYTES = 64 * 1024;
 

@@ -1,6 +1,6 @@
 // Caches the policy states that agents report, keyed by their encoded bytes. Nearly all nodes report the same state for
-// a policy, so that state is decoded and stored only once, and can usually be compared by reference. Whole pages of
-// policies are often equal too, and are cached in the same way.
+// a policy, so that state is usually decoded and stored only once, and can then be compared by reference. Whole pages
+// of policies are often equal too, and are cached in the same way.
 
 import type { ReportedPolicy } from './reported.ts';
 

@@ -7,7 +7,7 @@ export interface RpcLog {
   error(fields: object, message: string): void;
 }
 
-/** Each message is logged only once in this interval. At its end, a second line gives the number of repeats. */
+/** Each message is logged only once in this interval. At its end, a second line counts the repeats, if any. */
 const INTERVAL_MS = 10_000;
 /** The number of different messages whose repeats are tracked. */
 const MAX_MESSAGES = 16;

@@ -288,7 +288,7 @@ function entryOf<T>(
     return invalid('previous', message, 'a count that does not decrease');
   }
   const number = Number(sequence);
-  // The sequence number is stored in a policy's status. If it is out of range, the API server would reject that status,
+  // The sequence number is stored in a policy's status. If it is out of range, the API server could reject that status,
   // and with it the violations of all other agents.
   if (!Number.isSafeInteger(number))
     return invalid('sequence', `${sequence} is out of range`, 'a sequence number');

@@ -24,7 +24,8 @@ export interface WatchCursors {
 export interface WatchRequest extends WatchCursors {
   /**
    * If this is set, the agent need not list the state of every policy, and may send a short {@link PolicySummary}
-   * instead. If `pagesFirst` is true, the agent sends summaries only after the client has received the full list.
+   * instead. If `pagesFirst` is true, the agent sends summaries only after it has listed the states that the client has
+   * not seen yet.
    */
   readonly summaries?: { readonly salt: string; readonly pagesFirst: boolean };
   /**
@@ -40,7 +41,8 @@ export interface WatchRequest extends WatchCursors {
   readonly credit?: number;
   /**
    * The agent delays new violations and learned programs by a random time up to this value, so that the nodes of a
-   * large cluster do not all report a burst at the same moment.
+   * large cluster do not all report a burst at the same moment. A report that is sent for another reason can include
+   * them earlier.
    */
   readonly spreadMs?: number;
 }
@@ -91,8 +93,8 @@ export interface ReportedPolicy extends PolicyFacts {
 }
 
 /**
- * A violation as an agent reports it. If `overflow` is true, the record names no program, and instead counts all the
- * violations of a container that got no record of their own.
+ * A violation as an agent reports it. If `overflow` is true, the record names no program, and instead counts those
+ * violations of one policy in one container that got no record of their own.
  */
 export type ReportedViolation = Violation & { readonly overflow?: boolean };
 
@@ -198,8 +200,9 @@ export interface ReportedContainer {
   /** The id that the container's cgroup directory has at the time of the request, or 0 if the directory is missing. */
   readonly presentCgroupId: bigint;
   /**
-   * The policies that apply to the container in addition to `policyName`, because they apply to all pods. A cluster
-   * policy is an example. One of these policies may use the container's own entry (`slot`) in the kernel's map.
+   * The policies that the kernel enforces on the container in addition to `policyName`, because they apply to all pods
+   * of its namespace. A cluster policy is an example. One of these policies may use the container's own entry (`slot`)
+   * in the kernel's map.
    */
   readonly allPodsPolicies: readonly Pick<
     ReportedContainer,
@@ -227,7 +230,8 @@ export interface ReportedBinding {
   readonly learning: boolean;
   /**
    * The mode of the policy. It is `unknown` if the container has no policy. It is also `unknown` if the kernel has no
-   * allow-list for a non-zero `policyId`, and so denies every exec.
+   * allow-list for a non-zero `policyId`, except that it is `protect` for a container whose start the agent has
+   * rejected.
    */
   readonly mode: PolicyMode | 'unknown';
   /**

@@ -99,7 +99,7 @@ const STOP_GRACE_MS = 2_000;
  */
 const MAX_WATCHES = 4;
 
-/** The size limit for a request. It can be small, because requests contain only cursors and names. */
+/** The size limit for a request. It can be small, because requests contain only cursors, names and a few options. */
 const MAX_REQUEST_BYTES = 64 * 1024;
 /** The size limit for a response, which is the most that a gRPC client accepts by default. */
 const MAX_RESPONSE_BYTES = 4 * 1024 * 1024;

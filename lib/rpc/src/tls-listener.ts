@@ -66,7 +66,7 @@ interface Connection {
   readonly name: string;
 }
 
-/** Creates a listener that always uses the current certificates of the store. */
+/** Creates a listener that switches to the new certificates of the store when they change, unless they are invalid. */
 export function createTlsListener(options: TlsListenerOptions): TlsListener {
   const { certificates, clients, onConnection, limits = HANDSHAKE_LIMITS } = options;
   const admission = createHandshakeAdmission<string>(limits);

@@ -27,8 +27,8 @@ export interface HealthChecks {
 /**
  * Creates the server for `/healthz` and `/readyz`. A failed probe gets the status 503, with the reasons as the body.
  *
- * The server uses plain sockets to avoid the objects and timers of `node:http`, because answering probes is most of
- * what an idle agent does. That is enough: each probe opens its own connection, and only its first line matters.
+ * The server uses plain sockets to avoid the objects and timers of `node:http`, so that probes cost an idle agent
+ * little. That is enough: each probe opens its own connection, and only its first line matters.
  */
 export function createHealthEndpoint(address: EndpointAddress, checks: HealthChecks): HttpEndpoint {
   const sockets = new Set<Socket>();

@@ -40,7 +40,7 @@ const REFUSED: Readonly<Record<Exclude<Access, 'granted'>, TextAnswer>> = {
 export interface HttpEndpoint {
   /** Starts listening, and returns the port. Rejects if the port cannot be bound. */
   start(): Promise<number>;
-  /** Closes the port and every connection. */
+  /** Closes the port and the established connections, and waits for TLS handshakes in progress to end. */
   stop(): Promise<void>;
 }
 

@@ -20,8 +20,7 @@ export interface LogOutput {
 
 /**
  * Creates a logger that writes one line of JSON for each message. An error in the field `err` is logged with the
- * messages of all its causes. The stack trace is added only if the error indicates a bug, or if the log level is
- * `debug`.
+ * messages of its causes. The stack trace is added only if the error indicates a bug, or if the log level is `debug`.
  *
  * @param options.component the name of the program, such as `agent`
  * @param options.onDropped called for each line that the output dropped

@@ -2,7 +2,7 @@ import type { SecureContextOptions } from 'node:tls';
 
 /**
  * Why a request failed:
- * - `retryable`: a temporary failure, and the collector has certainly stored nothing.
+ * - `retryable`: a temporary failure, after which the collector is assumed to have stored nothing.
  * - `unconfirmed`: a temporary failure, and the collector may have stored the records.
  * - `too large`: a smaller request can succeed.
  * - `refused`: a permanent failure.
