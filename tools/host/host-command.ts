@@ -10,7 +10,9 @@ export interface HostCommandOptions {
   env?: Readonly<Record<string, string>>;
 }
 
-/** Thrown if a command cannot be started, exits with a non-zero code, or is ended by a signal. */
+/**
+ * Thrown by {@link runHostCommand} if a command cannot be started, exits with a non-zero code, or is ended by a signal.
+ */
 export class HostCommandError extends Error {
   readonly stdout: string;
 

@@ -1,5 +1,5 @@
-// Runs the commands of the kind demo on the user's machine. They get their own kubeconfig, so that none of them can
-// touch the user's clusters.
+// Runs the commands of the kind demo on the user's machine. They get their own kubeconfig, so that they neither read
+// nor change the user's kubeconfig.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, writeFile } from 'node:fs/promises';

@@ -73,8 +73,8 @@ export class KindDemo {
   }
 
   /**
-   * Runs `doctor --nodes`, and throws if a node cannot run the agent. A node that will be `Degraded` only causes a
-   * note.
+   * Runs `doctor --nodes`, and throws if a node cannot run the agent or could not be checked. A node that will be
+   * `Degraded` only causes a note.
    */
   async checkNodes(): Promise<void> {
     await this.#run(`kubectl wait nodes --all --for=condition=Ready ${TIMEOUT}`);

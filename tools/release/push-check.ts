@@ -99,7 +99,8 @@ async function tryUpload(
       () => undefined,
     );
   }
-  // Only these statuses, from the registry itself, count as a refusal. Leave other errors to the push, which retries.
+  // The response counts as a refusal only if it has one of these statuses and comes from the registry itself. Leave
+  // other errors to the push.
   if (![401, 403, 404].includes(statusCode) || response.url.origin !== url.origin) return undefined;
   const message = /"message"\s*:\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1];
   const answer = `HTTP ${statusCode}${message === undefined ? '' : `, ${message.slice(0, SHOWN_CHARACTERS)}`}`;

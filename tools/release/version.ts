@@ -30,8 +30,8 @@ const NOT_RELEASED = ['.ci', '.github', 'docs', 'test', '*.md', '*.test.ts', '*/
  * an image by its tag.
  *
  * @param checkout a git clone with its tags. In a source archive without git, only the chart's version is checked.
- * @throws Error if the chart or this commit's tag has another version, or if this version was already released with
- * different code
+ * @throws Error if the chart has another version, if this commit's tag has another version and the code has no
+ * uncommitted changes, or if this version was already released with different code
  */
 export async function checkVersion(checkout: string): Promise<void> {
   const read = async (file: string) =>

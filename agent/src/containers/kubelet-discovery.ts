@@ -25,7 +25,7 @@ const POD = /(?:^|-)pod([0-9a-f][0-9a-f_-]*)(?:\.slice)?$/;
 const CONTAINER = /^(?!.*conmon)(?:.*-)?([0-9a-f]{64})(?:\.scope)?$/;
 const ID_LENGTH = 64;
 
-/** The largest number of cgroups that {@link populatedCgroups} visits. */
+/** The largest number of cgroups whose children {@link populatedCgroups} searches. */
 const SEARCHED_MAX = 65_536;
 
 /** The kubelet truncates the names of its links to container logs to this length. */
@@ -49,7 +49,10 @@ export interface ContainerNames {
   readonly containerName: string;
 }
 
-/** Lists the cgroups of all containers of all pods, with either cgroup driver. Rejects if the tree cannot be read. */
+/**
+ * Lists the cgroups of the containers and pod sandboxes below `kubepods`, with either cgroup driver. Rejects if the
+ * tree cannot be read.
+ */
 export async function listPodCgroups({ root }: Pick<CgroupTree, 'root'>): Promise<readonly PodCgroup[]> {
   const found: PodCgroup[] = [];
   const readPods = async (parent: string, level: number): Promise<void> => {
@@ -87,8 +90,8 @@ async function findKubepods(root: string): Promise<readonly string[]> {
 }
 
 /**
- * Returns those of the cgroup `ids` that still have a process. If the tree is too large to search, it returns all
- * `ids`.
+ * Returns those of the cgroup `ids` that still have a process, or have too many descendants to tell. If the whole tree
+ * is too large to search, it returns all `ids`.
  */
 export async function populatedCgroups(
   native: Pick<Native, 'cgroupId'>,
@@ -171,7 +174,9 @@ export interface ProcessFacts {
   readonly environmentBytes: number;
 }
 
-/** Returns the oldest process in a cgroup or its descendants, or undefined if there is no process. */
+/**
+ * Returns the oldest of the processes that {@link processesBelow} lists for a cgroup, or undefined if there is none.
+ */
 export async function findFirstProcess(directory: string): Promise<ProcessFacts | undefined> {
   let first: ProcessFacts | undefined;
   for (const pid of (await processesBelow(directory)).pids) {

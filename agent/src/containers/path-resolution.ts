@@ -74,9 +74,10 @@ export async function resolveCommands(
 }
 
 /**
- * Returns the script that a process is running, if the process was started as a script with `#!`. A policy is checked
- * against the script's path, but /proc/PID/exe shows only the interpreter. For example, `/app/run.sh` appears as
- * `/bin/sh /app/run.sh` with the process name `run.sh`. So this looks for an argument that matches the process name.
+ * Returns the script that a process is running, if the script's `#!` line names the process's `interpreter` directly. A
+ * policy is checked against the script's path, but /proc/PID/exe shows only the interpreter. For example, `/app/run.sh`
+ * appears as `/bin/sh /app/run.sh` with the process name `run.sh`. So this looks for an argument that matches the
+ * process name.
  */
 export async function findScript(pid: number, interpreter: string): Promise<ExecutablePath | undefined> {
   const task = (await readHead(`/proc/${pid}/comm`)).slice(0, -1);

@@ -53,7 +53,7 @@ export interface RunningProgram {
    * field is absent if that is not known, for example for a script.
    */
   readonly fileState?: FileState;
-  /** Set if the executable is on a volume that the container cannot write. */
+  /** Set if the executable is known to be on a volume that the container cannot write. It is not set for a script. */
   readonly readOnlyVolume?: true;
   readonly initFile?: InitFile;
   /**
@@ -252,8 +252,8 @@ async function readInitFile(
   const mounts = findInitMounts(readMounts(pid) ?? [], pod.podUid, pod.initTimes);
   const spans = mounts.get(await readMountId(`/proc/${pid}/exe`));
   if (spans === undefined) return undefined;
-  // Calling `stat` could hang on a remote file system. That cannot happen here: `spans` is empty unless the volume is
-  // on ext4 or XFS, and `stat` is called only if `spans` is not empty.
+  // Calling `stat` could hang on a remote file system. So call it only if `spans` is not empty, which means that the
+  // executable was on ext4 or XFS when its mount was read above.
   return spans.length === 0
     ? 'Unknown'
     : dateFile(spans, pod.initTimes, (await stat(`/proc/${pid}/exe`)).ctimeMs);

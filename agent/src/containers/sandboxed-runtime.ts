@@ -30,7 +30,7 @@ export class NotEnforceableError extends Error {
   }
 }
 
-/** Thrown if a container's programs run on a kernel of their own, where the agent cannot check them. */
+/** Thrown if a container's programs appear to run on a kernel of their own, where the agent cannot check them. */
 export class SandboxedRuntimeError extends NotEnforceableError {
   override readonly name = 'SandboxedRuntimeError';
   /** The runtime handler of the pod. It is empty for the runtime's default handler. */

@@ -19,7 +19,8 @@ import type { MountFacts } from '../kernel/writable-mounts.ts';
 
 /**
  * The policy ID for a container whose start the agent has rejected, in case the runtime starts it anyway. The ID lies
- * outside the `policies` map, which makes the eBPF program deny every exec unless `agent override` is in effect.
+ * outside the `policies` map, so the eBPF program denies the container's execs, unless `agent override` is in effect.
+ * The execs by which the runtime enters the container are still allowed.
  */
 export const REFUSED_POLICY_ID = 0xffff_ffff;
 

@@ -35,8 +35,9 @@ export type KernelOrigin = 'entrypoint' | 'exec' | 'unknown';
 export type RecordKey = string & { readonly recordKey: unique symbol };
 
 /**
- * A violation or a learned exec, as the BPF program reports it. The kernel sends an event only for the first
- * occurrence, and counts identical execs in a {@link SeenEntry}.
+ * A violation or a learned exec, as the BPF program reports it. The kernel sends an event for the first occurrence, and
+ * counts identical execs in a {@link SeenEntry}. If that counter is evicted or deleted, the kernel sends an event
+ * again.
  */
 export interface ExecEvent extends Omit<ExecFacts, 'reason'> {
   readonly kind: 'learned' | 'violation';
@@ -47,7 +48,8 @@ export interface ExecEvent extends Omit<ExecFacts, 'reason'> {
   readonly generation: number;
   readonly cgroupId: bigint;
   /**
-   * The container that made the exec. It is undefined if the container ended long ago, or before this agent started.
+   * The container that made the exec, or undefined if the agent does not know it, for example because it ended long
+   * ago.
    */
   readonly container: BoundContainer | undefined;
   /**
@@ -62,8 +64,8 @@ export interface ExecEvent extends Omit<ExecFacts, 'reason'> {
    */
   readonly mode: 'monitor' | 'protect' | undefined;
   /**
-   * Why the exec is not allowed. An exec that is only recorded for learning has no reason, unless its executable is
-   * something other than an ordinary file of the container.
+   * Why the exec is not allowed. A learned exec usually has no reason. It has one if the file belongs to the host, or
+   * if it is an interpreter or a library whose path no allow-list could match.
    */
   readonly reason: ViolationReason | undefined;
   /** The executable is a host file, and `path` is its path on the host. */
@@ -126,8 +128,8 @@ export interface KernelEnforcer {
    */
   recursionMisses(): bigint;
   /**
-   * Returns how often the kernel skipped each BPF program. A skip is not counted if the program was attached only for
-   * learning at that time.
+   * Returns how often the kernel skipped each BPF program that can deny. Skips are left out if only learning has needed
+   * the program since the counts were last read.
    */
   missesByProgram(): ReadonlyMap<string, bigint>;
   /**
@@ -153,7 +155,8 @@ export interface KernelEnforcer {
   stopEvents(): Promise<void>;
   /**
    * Registers a `handler` that is called when the kernel has counted further execs for a container. It receives the
-   * container's index in the `containers` map, and is not called for that index again until {@link rearm} is called.
+   * container's index in the `containers` map, and is normally not called for that index again until {@link rearm} is
+   * called.
    *
    * Call this method only once. Then read the counters of all containers, because earlier changes may not be reported.
    */

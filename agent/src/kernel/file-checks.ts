@@ -1,5 +1,5 @@
-// Attaches and detaches the "file checks": the BPF programs that check interpreters, libraries and scripts. They are
-// attached only while a policy or learning needs them.
+// Attaches and detaches the "file checks": the BPF programs that check interpreters, libraries and scripts. The agent
+// attaches them when a policy or learning needs them, and detaches them when that need ends.
 
 import { rename, rm } from 'node:fs/promises';
 import type { FlagSetting } from '@runtime-enforcer/api/resources/rule-settings';

@@ -4,7 +4,10 @@
 import type { Native } from './native.ts';
 
 export interface GracePeriod {
-  /** Resolves when every BPF program that is running now has finished. Concurrent callers share one wait. */
+  /**
+   * Resolves when every BPF program that is running now has finished. Calls that are made during a wait share the next
+   * wait.
+   */
   passed(): Promise<void>;
 }
 

@@ -5,7 +5,7 @@ import { INIT_MOUNTS_MAX, INIT_VOLUMES_LAYOUT } from './gen/abi.ts';
 import type { Mount } from './mount-info.ts';
 
 /**
- * The file systems on which every write updates a file's change time, even a write through a shared mapping. tmpfs does
+ * The file systems on which writing to a file updates its change time, even through a new shared mapping. tmpfs does
  * not do that, and other file systems have not been tested.
  */
 const DATING_TYPES: ReadonlySet<string> = new Set(['ext4', 'xfs']);

@@ -29,7 +29,7 @@ export interface Mount {
 
 /**
  * Reads the mounts of a process. Returns undefined if the process has ended or its mountinfo exceeds `bytesMax`. The
- * read is synchronous, because the container runtime is waiting and /proc is in memory.
+ * read is synchronous, because the container runtime may be waiting and /proc is in memory.
  */
 export function readMounts(pid: number, bytesMax = BYTES_MAX): readonly Mount[] | undefined {
   sharedBuffer ??= Buffer.allocUnsafe(BYTES_MAX);

@@ -188,7 +188,10 @@ export interface Native {
   ): RecordReader;
   /** Returns the ID by which the BPF program knows the cgroup at `path`. Blocks for two or three system calls. */
   cgroupId(path: string): bigint;
-  /** Resolves when every BPF program that is running now has finished. */
+  /**
+   * Resolves when every BPF program that is running now has finished. If the kernel offers no way to wait for that, it
+   * resolves after two seconds.
+   */
   waitForReaders(): Promise<void>;
   isMountPoint(path: string): boolean;
   /** Mounts a new BPF file system at `path`, hiding any that is already there. Throws EPERM without CAP_SYS_ADMIN. */

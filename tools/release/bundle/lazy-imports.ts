@@ -19,8 +19,8 @@ const KUBERNETES_CLIENTS = /\/(lib\/kube\/src|@kubernetes\/client-node\/dist)\//
 
 /**
  * The source of a module that replaces undici for the Kubernetes clients. It leaves out undici's mocks, caches and web
- * APIs, and importing anything that it lacks fails the build. `fetch` only throws, because only the generated
- * Kubernetes API classes call it, and no program uses those.
+ * APIs, and importing anything that it lacks fails the build. `fetch` only throws, because our programs do not use the
+ * classes of the Kubernetes client library that call it.
  */
 const UNDICI_DISPATCHERS = `
   import api from 'undici/lib/api/index.js';

@@ -20,7 +20,7 @@ const PACKAGE_DIRECTORY = /^.*node_modules\/((?:@[^/]+\/)?[^/]+)\//;
 export interface Program {
   /** The name of the program, which is also the name of its image and of the command in that image. */
   readonly name: string;
-  /** Flags that Node accepts only on its command line. */
+  /** The flags to pass to Node on its command line. */
   readonly nodeFlags?: readonly string[];
   /** The environment variables that this program's image sets in addition to those of all images. */
   readonly environment?: Readonly<Record<string, string>>;
@@ -29,9 +29,9 @@ export interface Program {
    */
   readonly entryPoints: Readonly<Record<string, string>>;
   /**
-   * The modules that the program loads at every start. If they are given, the main entry point is bundled as one script
-   * with a V8 code cache for these modules. That script cannot use top-level `await`, and V8 rejects the cache if
-   * `nodeFlags` has any V8 flag other than a heap size.
+   * The modules that the program usually loads at its start. If they are given, the main entry point is bundled as one
+   * script, for which a V8 code cache of these modules can be written. That script cannot use top-level `await`. A V8
+   * flag in `nodeFlags`, other than a heap size, can make V8 reject the cache.
    */
   readonly startModules?: readonly string[];
   /** The files that `make` builds for the program, such as the native addon. They are copied next to the bundle. */

@@ -6,7 +6,7 @@ const { Script } = process.getBuiltinModule('node:vm');
 interface ScriptExports {
   /** Runs the program. */
   run(): Promise<unknown>;
-  /** Evaluates the modules that the program loads at every start, without running the program. */
+  /** Evaluates the program's `startModules`, without running the program. */
   loadStartModules(): Promise<unknown>;
 }
 

@@ -16,7 +16,7 @@ const ENGINE = process.env['RUNTIME_ENFORCER_ENGINE'] ?? 'docker';
 const BASE = process.env['RUNTIME_ENFORCER_BASE_IMAGE'];
 /**
  * The proxy variables that are passed to the container, in both upper and lower case. Programs differ in which they
- * read: apt, for example, reads only `http_proxy`.
+ * read: apt, for example, reads `http_proxy` but not `HTTP_PROXY`.
  */
 const PROXY_VARIABLES = ['http_proxy', 'https_proxy', 'no_proxy'].flatMap((name) => [
   name,

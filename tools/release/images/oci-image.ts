@@ -44,7 +44,10 @@ export interface Descriptor {
   readonly annotations?: Readonly<Record<string, string>>;
 }
 
-/** Creates an image layer with the entries in the given order. The same entries always give the same bytes. */
+/**
+ * Creates an image layer with the entries in the given order. With the same build of Node.js, the same entries give the
+ * same bytes.
+ */
 export async function createImageLayer(
   entries: readonly TarEntry[],
   compression: 'none' | 'gzip',

@@ -144,7 +144,7 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
   );
 
   // Give the copied policies new IDs, counting from 1. An ID is an index into the `policies` map, and the new map may
-  // be smaller than the old one. The kernel denies every exec of a container whose ID is outside the map.
+  // be smaller than the old one. The kernel treats an ID outside the map as a missing policy, which allows nothing.
   const ids = new Map([[0, 0]]);
   for (const { slot, content, extension, policy } of fitting.flat()) {
     const word = wordById.get(policy);

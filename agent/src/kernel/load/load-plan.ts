@@ -128,7 +128,7 @@ export function allowedTableName(keyBytes: number): string {
   return `${ALLOWED_TABLE_PREFIX}${keyBytes}`;
 }
 
-/** Returns a secret seed for hashing paths, so that a container cannot construct two paths that share a counter. */
+/** Returns a secret seed for hashing paths, which makes it hard to construct two paths that share a counter. */
 export function randomHashSeed(): bigint {
   return randomBytes(8).readBigUInt64LE();
 }

@@ -98,8 +98,8 @@ export async function openEnforcer(options: OpenOptions): Promise<KernelEnforcer
     (await openOverPinnedMaps(options, plan, live, build)) ??
     (await openWithNewMaps(options, plan, live, build));
   const maps = createKernelMaps(opened.maps, plan);
-  // The kernel reports each learned exec only once, and the previous agent may have exited before it saved them all. So
-  // make the kernel forget which ones it has reported.
+  // The kernel does not report a learned exec again while it has a counter for that exec, and the previous agent may
+  // have exited before it saved them all. So delete those counters.
   await forgetLearned(maps.seen);
   const described = describeAttachment(options, plan, opened.adopted);
   if (opened.adopted !== 'adopted' && opened.commit !== undefined) {

@@ -39,8 +39,8 @@ export interface PinListing {
   readonly links: readonly string[];
   readonly programs: readonly string[];
   /**
-   * The hash of the BPF build to which the pinned links belong. It is undefined if an agent was interrupted while it
-   * replaced the links, so that they may be incomplete or from different builds.
+   * The hash of the BPF build to which the pinned links of the exec check belong. It is undefined if an agent was
+   * interrupted while it replaced those links, so that they may be incomplete or from different builds.
    */
   readonly build: string | undefined;
 }
@@ -88,9 +88,9 @@ export async function markBuild(directory: PinDirectory, digest: string): Promis
 }
 
 /**
- * Removes the marker directory `build_<hash>`, which says that the attached BPF programs are complete and all come from
- * that build. Call it before replacing them. If the agent is killed midway, the next agent finds no marker and replaces
- * them again.
+ * Removes the marker directory `build_<hash>`, which says that the attached programs of the exec check are complete and
+ * all come from that build. Call it before replacing them. If the agent is killed midway, the next agent finds no
+ * marker and replaces them again.
  */
 export async function unmarkBuild(directory: PinDirectory): Promise<void> {
   const names = (await namesIn(directory.path)) ?? [];

@@ -21,8 +21,8 @@ type PreemptionFacts = Pick<NodeFacts, 'version' | 'schedPreempt' | 'commandLine
 
 /**
  * Determines the preemption model from debugfs, the `preempt=` boot option or the kernel's configuration, in that
- * order. If debugfs gives no answer, a `PREEMPT_RT` kernel always counts as `full`. The last resort is `uname -v`,
- * which lacks `PREEMPT` for `none` and `voluntary` (see scripts/mkcompile_h in Linux).
+ * order. If debugfs gives no answer, a `PREEMPT_RT` kernel always counts as `full`. Without `PREEMPT_DYNAMIC`, the boot
+ * option is ignored, and the last resort is `uname -v`, which lacks `PREEMPT` for `none` and `voluntary`.
  */
 export function preemptionOf(facts: PreemptionFacts): Preemption {
   const active = asModel(/\((\w+)\)/.exec(facts.schedPreempt ?? '')?.[1]);

@@ -4,9 +4,9 @@ import type { NativeObject } from '../native.ts';
 import { listPins, markBuild, unmarkBuild, type PinDirectory } from './pins.ts';
 
 /**
- * Replaces the attached BPF programs. It attaches and pins the new programs first, so the old ones stay attached if
- * that fails. Only the pins keep the programs attached, because the agent closes its own descriptors. So removing the
- * pins detaches the programs even while the agent runs.
+ * Replaces the attached programs of the exec check. It attaches and pins the new programs first, so the old ones stay
+ * attached if that fails. Only the pins keep the programs attached, because the agent closes its descriptors of the
+ * links. So removing the pins detaches the programs even while the agent runs.
  */
 export async function replaceLinks(
   directory: PinDirectory,

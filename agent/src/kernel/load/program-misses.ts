@@ -13,8 +13,8 @@ export interface ProgramMisses {
   /** How often the kernel skipped any program that can deny. */
   readonly total: bigint;
   /**
-   * For each BPF program, by name, how often the kernel skipped it instead of running it. Skips do not count while a
-   * program is attached only for learning.
+   * For each BPF program that can deny, by name, how often the kernel skipped it instead of running it. Skips are left
+   * out if only learning has needed the program since the previous read.
    *
    * The exec check can be attached in several copies, and an exec ran unchecked only if all copies were skipped. The
    * checks of interpreters and libraries have no copies, so each of their skips is a missed check.
