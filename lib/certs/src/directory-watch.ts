@@ -45,8 +45,8 @@ export function createDirectoryWatch(
         const identity = `${dev}:${ino}`;
         if (watched?.identity === identity || isClosed) return !isClosed;
         end();
-        // An event with the directory's own name means that the directory itself was deleted, so drop the watch. It is
-        // not enough that `follow` compares inode numbers. A new directory can reuse the old number, and would then
+        // An event with the directory's own name can mean that the directory itself was deleted, so drop the watch. It
+        // is not enough that `follow` compares inode numbers. A new directory can reuse the old number, and would then
         // never be watched.
         const watcher = watch(directory, { persistent: false }, (_kind, name) =>
           name === null || name === ownName ? lose() : onChange(name),

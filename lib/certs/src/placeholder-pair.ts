@@ -6,7 +6,7 @@ const VALID_FOR_MS = 10 * 365 * 24 * 3_600_000;
 
 /**
  * Creates a key pair that no peer trusts, because it comes from a throwaway authority. A program can start with this
- * pair before its directory has valid certificates. Until those arrive, all its TLS connections fail.
+ * pair before its directory has valid certificates. Until those arrive, the TLS connections that use this pair fail.
  */
 export async function createPlaceholderPair(now: Date): Promise<KeyPair> {
   const request = { commonName: COMMON_NAME, now, validForMs: VALID_FOR_MS };

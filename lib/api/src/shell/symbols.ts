@@ -1,6 +1,9 @@
 // Defines the symbols by which shell commands are matched: single bytes, classes of bytes, and the end of the command.
 
-/** Classifies bytes by the quoting that they need in a shell: none (`plain`), double quotes, or single quotes. */
+/**
+ * Classifies bytes by the quoting that they need in a shell: none (`plain`), double quotes, or single quotes. Control
+ * characters and bytes outside ASCII have classes of their own.
+ */
 export const BYTE_CLASS = { control: 0, plain: 1, doubleQuoted: 2, singleQuoted: 3, nonAscii: 4 } as const;
 /**
  * Shell commands are matched symbol by symbol. A symbol below 256 is a single byte. The symbol 256 plus a `BYTE_CLASS`

@@ -72,7 +72,8 @@ export interface StatusInput {
   readonly nodeNames?: Iterable<string>;
   /**
    * The nodes that may still send violations. The status stores how far it has read each node's violation log. If this
-   * field is set, the status drops the positions of all other nodes when it merges the next violation.
+   * field is set, the status drops the positions of other nodes when it merges the next violation. A node that has an
+   * agent keeps its positions in `mergedFromPacked`.
    */
   readonly recentNodes?: RecentNodes | undefined;
   readonly requests: readonly AcknowledgementRequest[];

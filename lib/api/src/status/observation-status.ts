@@ -45,9 +45,8 @@ type ProposalStatus = NonNullable<WorkloadPolicyProposal['status']>;
 const NO_STATUS: ProposalStatus = { observations: [], conditions: [], mergedFrom: [] };
 
 /**
- * Merges the execs that agents observed during learning into a proposal's status, and counts each exec only once. If a
- * path does not fit into the proposal's spec, the condition `Full` is set. If the status is full too, it drops such
- * paths first.
+ * Merges the execs that agents observed during learning into a proposal's status. If a path does not fit into the
+ * proposal's spec, the condition `Full` is set. If the status is full too, it drops such paths first.
  * @param now the current time, in RFC 3339 format
  * @param hasAgent whether a node has an agent. The status stores how far it has read each node's observations. These
  * are lost when the agent ends, so the position of a node without an agent is dropped, unless `batches` still has

@@ -11,10 +11,7 @@ import { formatFieldError } from '../schema/field-error.ts';
 import { isObject, parseWith, preserving } from '../schema/validators.ts';
 
 const RECORD_LISTS = ['violations', 'acknowledgedViolations'] as const;
-/**
- * The fields of a status that cannot be computed again once they are lost. Every other field is derived from the nodes
- * and pods, or expires within an hour.
- */
+/** The fields of a status that hold the history of violations, which cannot be computed again once it is lost. */
 const HISTORY_FIELDS: ReadonlySet<string> = new Set([
   ...RECORD_LISTS,
   'violationCount',
@@ -32,8 +29,8 @@ export interface StoredStatus {
   /** The violation records that could not be parsed, by the list in which they were found. */
   readonly unreadable: Readonly<Partial<Record<RecordList, readonly unknown[]>>>;
   /**
-   * The error from parsing the stored status. It is set only if the unparsed part holds counts or violation records
-   * that would be lost by writing `status` back.
+   * The error from parsing the stored status. It is set if writing `status` back could lose history, such as counts,
+   * violation records or `lostEvidence`.
    */
   readonly problem?: string;
 }

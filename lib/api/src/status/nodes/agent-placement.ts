@@ -1,5 +1,5 @@
 // Decides which nodes cannot have an agent, such as Windows nodes. Such a node is called "excluded". It does not count
-// as a failure, but no policy can be enforced for its pods.
+// as a failure, but no policy can be loaded on it.
 // A node is excluded only if the agents' DaemonSet does not select it. The decision therefore reads the chart's values
 // and the node's name and labels, and nothing that a pod declares. The chart forbids a kubelet to change the labels of
 // its node so that the DaemonSet no longer selects it.

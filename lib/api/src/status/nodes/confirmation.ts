@@ -18,7 +18,7 @@ import { isReadable, mayBindAnyPod } from '../../resources/policy-outline.ts';
 
 /** What is known about the components that enforce the policies of a pod. */
 export interface EnforcementFacts {
-  /** The pod's node. It is undefined for a pod template, and for a pod that is not scheduled yet. */
+  /** The pod's node. It is undefined if there is no node to check, as for a pod template or an unscheduled pod. */
   readonly node: PodNode | undefined;
   /** The reason why none of the nodes that the pod selects can have an agent. Used only if the pod has no node. */
   readonly selectedExclusion?: string | undefined;
@@ -67,7 +67,8 @@ const PROBLEM_KINDS = [
 
 /**
  * A reason why a node's kernel may treat an exec differently than the policies say. The kinds are:
- * - `unsupported`: no agent can run on the node's platform.
+ * - `unsupported`: no agent can run on the node's platform. The plugin's check of readiness also uses this kind for a
+ *   container that the agent refused or may be unable to check.
  * - `deselected`: the agents' DaemonSet does not select the node. The kernel keeps what an earlier agent loaded.
  * - `overrideOff`, `overrideMonitor`: `agent override` has switched the node off, or to monitor mode.
  * - `failed`: the node reports a failure, for example that it cannot load a policy.
@@ -82,7 +83,8 @@ export interface EnforcementProblem {
 
 /**
  * Returns the reason why the pod's node may not enforce the given policies, or undefined if the node has confirmed
- * their current versions. Check this before calling a pod protected, or an exec denied.
+ * their current versions. If the pod has no node, the states of the nodes are ignored. Check this before calling a pod
+ * protected, or an exec denied.
  */
 export function findEnforcementProblem(
   facts: EnforcementFacts,
@@ -92,8 +94,8 @@ export function findEnforcementProblem(
 }
 
 /**
- * Returns a problem if nothing shows that the pod's node has an agent at all. That is the case if no policy's status
- * includes the node yet, and the user has no permission to list the agents' pods.
+ * Returns a problem if nothing shows that the pod's node has an agent at all. That is the case if every policy's status
+ * has `podNodes` without this node, and the user has no permission to list the agents' pods.
  */
 function findNewNodeProblem(
   node: PodNode | undefined,
@@ -188,8 +190,9 @@ export function mayHaveApplied(policy: WorkloadPolicy): boolean {
 }
 
 /**
- * Returns whether all nodes have loaded the current version of a policy. A node whose agent is missing or restarting
- * gives `notConfirmed`, not `failed`.
+ * Returns whether the nodes have loaded the current version of a policy. Like the policy's phase, the result ignores
+ * some nodes, such as an unreachable node without pods of the policy. A node whose agent is missing or restarting gives
+ * `notConfirmed`, not `failed`.
  */
 export function rolloutOf(policy: WorkloadPolicy): 'ready' | 'notConfirmed' | 'failed' {
   if (!isReported(policy)) return 'notConfirmed';

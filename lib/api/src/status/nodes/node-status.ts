@@ -136,8 +136,9 @@ function readyVerdict(wanted: WantedPolicy, policy: PolicyFacts): StateOnNode {
 
 /**
  * Whether a node's agent is working, and merely has not loaded the current version of the policy yet. The function
- * recognizes this case by its message, which is the same in all releases. The controller writes no `reason` for this
- * common case, because version 0.2.0 discards any status that has that field, which would matter after a rollback.
+ * recognizes this case by the start of its message, which is the same in all releases. The controller writes no
+ * `reason` for this common case, because version 0.2.0 discards any status that has that field, which would matter
+ * after a rollback.
  */
 export function isLoading({ code, message = NOT_LOADED }: Pick<NodeIssue, 'code' | 'message'>): boolean {
   return code === 'Transitioning' && (message === NOT_LOADED || message.startsWith('the node has '));

@@ -62,6 +62,7 @@ export function isUntouchedOnLateNode(
 /**
  * Whether a policy's status still holds for the containers in `subjects`, although the policy has been edited since the
  * status was written. That is so if there was at most one edit, and it changed only exceptions for other containers.
+ * Returns false if the status has no `observedRules`.
  */
 export function isUntouchedByEdit(
   { metadata, spec, status }: WorkloadPolicy,

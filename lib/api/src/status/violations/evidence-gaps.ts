@@ -131,8 +131,8 @@ export class EvidenceGaps {
    */
   isGap(record: ViolationRecord): boolean {
     // A record without a path has two possible causes. If `reason` is missing too, the node could only count the
-    // violations, so the program is unknown. If `reason` is set, the kernel could not resolve the file's path. Protect
-    // mode always denies such a file, so no information is missing.
+    // violations, so the program is unknown. If `reason` is set, the kernel could not resolve the file's path. No
+    // allowed path can match such a file, so no information is missing.
     if (record.executablePath === '') return record.reason === undefined;
     if (record.reason !== 'Caller') return false;
     if (mayBeDropped(record) || isKnownSession(record)) return false;

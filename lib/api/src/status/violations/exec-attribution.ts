@@ -36,8 +36,8 @@ export function attributeExec(
 
 /**
  * Whether the violations of one program repeat so often that a probe is a likelier cause than `kubectl exec`. The first
- * occurrence in each pod does not count, because a person may try one command in many pods. All records are summed up,
- * because a probe whose arguments vary has many records in one pod.
+ * occurrence in each pod does not count, because a person may try one command in many pods. The records for which
+ * `attributeExec` is `uncertain` are summed up, because a probe whose arguments vary has many records in one pod.
  */
 export function keepsRepeating(records: readonly SessionFacts[]): boolean {
   const uncertain = records.filter((record) => attributeExec(record) === 'uncertain');

@@ -96,8 +96,7 @@ function largestGroup(sessions: readonly ExecSession[], field: 'namespace' | 'us
 /**
  * Shortens the stored list of `kubectl exec` and `kubectl debug` requests by one record of one user. If possible, two
  * of the user's records are merged into one that covers the whole namespace and both periods. Otherwise the user's
- * newest `kubectl debug` record, or else the user's only record, is removed, so that a user cannot erase an earlier
- * record by sending more requests.
+ * newest `kubectl debug` record, or else the user's only record, is removed.
  */
 function makeRoom(sessions: ExecSession[], ofUser: readonly ExecSession[]): 'joined' | 'lost' {
   // The user of `kubectl debug` is suspected for every violation in the debug container. Never merge such a session. A

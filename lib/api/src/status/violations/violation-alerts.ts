@@ -1,6 +1,6 @@
 /**
- * Decides which violations raise an alert, and with which severity. The result depends only on the statuses of a
- * namespace and on the time, so a new leader finds the same alerts as the previous one.
+ * Decides which violations raise an alert, and with which severity. The result depends only on a namespace's policies
+ * with their statuses, and on the time, so a new leader finds the same alerts as the previous one.
  */
 import { generatedPattern } from '../../paths/generated-name.ts';
 import { dangerOf } from '../../policy/dangerous-executables.ts';
@@ -27,7 +27,9 @@ const ACKNOWLEDGEMENT_COVERS_MS = 7 * 24 * 3_600_000;
  * times. Otherwise the next occurrence raises an alert again.
  */
 const MIN_REPEATS = 3;
-/** When several policies record the same exec, the times of their records differ by at most this much. */
+/**
+ * When several policies record the same exec, the times of their records are assumed to differ by at most this much.
+ */
 const SAME_EXEC_MS = 2_000;
 
 /** The violation reasons which mean only that the rules do not list the program, its caller or its command. */
@@ -67,7 +69,8 @@ type RecordLists = Pick<PolicyViolations, 'violations' | 'acknowledgedViolations
 
 /**
  * An alert about one program in one container of a workload. It covers all pods of the workload, and all generated
- * names of the file. Jobs and other one-off pods are grouped by their image instead of their workload.
+ * names of the file. Jobs and other one-off pods are grouped by their image instead of their workload, if the image is
+ * known.
  */
 export interface ViolationAlert {
   /** Identifies the alert within its namespace. */

@@ -8,8 +8,8 @@ import { firstMsOf, lastMsOf, mergeAcrossPolicies, withRecordedArguments } from 
 const NEARBY_MS = 10 * 60_000;
 
 /**
- * The violations of one exec, and the other violations of the same containers at about that time. An exec that several
- * policies recorded is listed only once.
+ * The violations of one exec, and the other violations of the same containers at about that time. Records of several
+ * policies that appear to describe one exec are merged.
  */
 export interface ViolationEvidence {
   /** The violations of the exec itself, the latest first. */

@@ -17,8 +17,8 @@ import {
 
 /**
  * How much more room urgent violations get than minor ones when a list of violations is full. For example, a workload
- * with urgent violations keeps four for each one that a workload with minor violations keeps. A violation is minor if
- * it is only a warning, is too old for an alert, or repeats the violation of another replica.
+ * with urgent violations keeps four for each one that a workload of the same namespace with minor violations keeps. A
+ * violation is minor if it is only a warning, is too old for an alert, or repeats the violation of another replica.
  */
 const MINOR_WEIGHT = 4;
 

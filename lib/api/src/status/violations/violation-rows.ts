@@ -14,8 +14,8 @@ export interface PolicyViolation extends ViolationItem {
 }
 
 /**
- * The records of two policies are taken for the same exec if their latest times differ by at most this much. A trial's
- * record is matched more loosely with a record of its cluster policy; see {@link isTrialOf}.
+ * The records of two policies can be taken for the same exec if their latest times differ by at most this much. A
+ * trial's record is matched more loosely with a record of its cluster policy; see {@link isTrialOf}.
  */
 const TOLERANCE_MS = 2_000;
 /** How far the status of one policy may lag behind that of another, because each status is written separately. */
@@ -106,7 +106,7 @@ export function withRecordedArguments(
  * reported.
  */
 function mayBeSameExec(one: ViolationRecord, other: ViolationRecord): boolean {
-  // A process that was found already running cannot be the exec that another policy saw being started.
+  // Keep a process that was found already running apart from an exec that another policy saw being started.
   if ((one.origin === 'snapshot') !== (other.origin === 'snapshot')) return false;
   const areBothRecorded = one.arguments !== undefined && other.arguments !== undefined;
   if (areBothRecorded && !isDeepStrictEqual(one.arguments, other.arguments)) return false;

@@ -70,9 +70,9 @@ export interface ViolationLogBatch {
 type Counted = Pick<WorkloadPolicyStatus, 'violations' | 'violationCount'> & StoredCursors;
 
 /**
- * Merges entries of the agents' violation logs into a policy's violations. It applies no size limit. Each entry is
- * counted once, even if batches overlap. In the result, `added` has all new records. `resumed` has the new records for
- * violations that were in the status before and had been removed.
+ * Merges entries of the agents' violation logs into a policy's violations. It applies no size limit. Entries that
+ * `before` has already counted are skipped, but two batches of one call must not overlap. In the result, `added` has
+ * all new records. `resumed` has the new records for violations that were in the status before and had been removed.
  * @param nodeNames the nodes that have an agent
  */
 export function mergeViolationLogs(

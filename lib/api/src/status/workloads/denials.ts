@@ -89,9 +89,9 @@ export function findDenials<Other extends KnownExec>(
 }
 
 /**
- * Combines the policy's violations (`reported`) with the execs that are known from other sources, and drops duplicates.
- * If the pod's spec shows that a file is started, all other records of that file are dropped, because they need the
- * same change of the policy.
+ * Combines the policy's violations (`reported`) with the execs that are known from other sources. Another policy's
+ * violation is dropped if it duplicates one in `reported`. If the pod's spec shows that a file is started, all other
+ * records of that file are dropped, because they need the same change of the policy.
  */
 function joinSources<Other extends KnownExec>(
   reported: readonly ReportedExec[],

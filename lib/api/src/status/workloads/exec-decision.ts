@@ -56,8 +56,8 @@ export interface ExecDecision {
   /** The entry of `assumptions` that concerns the file's state, such as "it is an unchanged file of the image". */
   readonly assumption?: string | undefined;
   /**
-   * What the answer assumes about the program that makes the exec. The same text is also in `assumptions`. It is set
-   * only if the exec is not a violation.
+   * What the answer assumes about the program that makes the exec. The same text is also in `assumptions`, unless that
+   * list is empty. This field is set only if the exec is not a violation.
    */
   readonly callerAssumption?: string | undefined;
   readonly steps: readonly ExplainedStep[];
@@ -294,9 +294,9 @@ function findLinkAssumption(
 
 /**
  * Returns what the answer of `explain` assumes about the file's state, such as "it is an unchanged file of the image".
- * Returns undefined if the state makes no difference to the answer, and normally also for a file that has drifted.
- * Other states are only assumptions even if a violation recorded them, because the file may have changed since, and a
- * new pod has new volumes.
+ * Returns undefined if the state makes no difference to the answer, and normally also for a file that has drifted or is
+ * on a volume that no init container fills. Other states are only assumptions even if a violation recorded them,
+ * because the file may have changed since, and a new pod has new volumes.
  */
 function findFileAssumption(
   { file, stateRecord }: KnownFile,

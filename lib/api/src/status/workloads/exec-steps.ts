@@ -28,8 +28,8 @@ import { resolveRules, type EffectiveRules } from '../../policy/effective-rules.
 import type { PolicyException } from '../../resources/policy-exception.ts';
 
 /**
- * One question and its answer in the output of `explain`. The strings can contain names, paths and quoted shell
- * commands that a tenant chose, but no other input from tenants.
+ * One question and its answer in the output of `explain`. The strings can contain text that a tenant chose, such as
+ * names, paths and shell commands.
  */
 export interface ExplainedStep {
   readonly question: string;

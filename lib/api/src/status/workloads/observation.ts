@@ -98,9 +98,9 @@ export interface Observation {
 }
 
 /**
- * Returns since when a workload has been monitored (`sinceMs`), and which of its pods have started since then. From
- * that time on, the status shows every violation of the current rules that an agent has delivered. Periods in which the
- * workload had no pod count as monitored. Neither a rollout nor a pod that started unchecked changes `sinceMs`.
+ * Returns since when a workload has been monitored (`sinceMs`), and which of its pods have started since then. No loss
+ * of the workload's violations is known after that time. Periods in which the workload had no pod count as monitored.
+ * Neither a rollout nor a pod that started unchecked changes `sinceMs`.
  */
 export function observeWorkload(
   { rulesSinceMs, gaps, nowMs }: Monitoring,
@@ -110,7 +110,7 @@ export function observeWorkload(
   const [gap] = gaps.of({ workload, images, relatives: relatives.map((each) => each.workload) });
   const completeSinceMs = Math.max(rulesSinceMs, gap?.lostMs ?? 0);
 
-  // A finished Job or a replaced version of a workload never starts another pod, so it could never become ready by
+  // A finished Job or a replaced version of a workload normally starts no further pod, so it would not become ready by
   // itself. If the workload has no running pod, therefore also use the pods of related workloads with the same images.
   const members = family.pods.some(isRunning) ? [family] : [family, ...relatives];
   const pods = members.flatMap(listPodsAndRuns);
@@ -143,9 +143,9 @@ function isSeenStart(pod: ObservedPod, workload: PodWorkload, nowMs: number): bo
 }
 
 /**
- * Returns the pods of a workload. For each successful Job whose pod has been deleted, the result includes a stand-in
- * pod that is built from the Job's times. If the real pod still exists, no stand-in is added, because only the real pod
- * shows whether its node checked its execs.
+ * Returns the pods of a workload. For a successful Job whose pod has been deleted, the result includes a stand-in pod
+ * that is built from the Job's times. No stand-in is added if a successful pod of that Job or a later one exists,
+ * because only a real pod shows whether its node checked its execs.
  */
 function listPodsAndRuns({ pods, runs }: WorkloadHistory): ObservedPod[] {
   const all = [...pods];
@@ -166,8 +166,8 @@ function findCreation(
   members: readonly WorkloadHistory[],
   pods: readonly ObservedPod[],
 ): number {
-  // Each Job is a new object, so a Job might never be old enough to be ready for protect mode. Once one of its pods has
-  // succeeded, that pod has made all its execs, so ignore the Job's age.
+  // Each Job is a new object, so a Job might never be old enough to be ready for protect mode. Once one of `pods`,
+  // which can belong to a related Job, has succeeded, that pod has made all its execs, so ignore the Job's age.
   if (family.naming === 'run' && pods.some(({ phase }) => phase === 'Succeeded')) return 0;
   const counted = family.naming === 'revision' ? [family, ...family.relatives] : members;
   const times = counted.flatMap(({ knownAtMs }) => knownAtMs);

@@ -17,7 +17,7 @@ const LEAST_START_MS = 600_000;
  * - `noGrant`: the plugin cannot suggest an exception that allows just what the workload runs.
  * - `notRepeated`: a shell ran while commands were not recorded, and has not run again since.
  * - `unrecordable`: a part of a shell command is redacted, so it is unknown whether the command is allowed.
- * - `noStart`: no pod has started while it was monitored, and the plugin has no command that would start one.
+ * - `noStart`: a new pod must start while it is monitored, and the plugin has no command that would start one.
  * - `youngRun`: each one-off pod may end before it has been monitored for long enough.
  * - `runUnderWay`: a CronJob has a running Job, so its status does not show when its last successful Job began.
  * - `notEnforced`: the workload's node does not check its execs.
@@ -74,7 +74,7 @@ export interface StepFacts {
 /**
  * Returns what the user should do next to bring a workload into protect mode, such as restarting it or waiting. The
  * user may have to do several such things in turn. Provided that the nodes answer and no more violations are lost, the
- * sequence always ends with one of two results:
+ * sequence normally ends with one of two results:
  * - `round`: run `protect --ready-after` again.
  * - `protect`: decide whether to protect the workload although it is not ready.
  */

@@ -79,12 +79,14 @@ export interface Readiness<Other extends KnownExec = KnownExec> extends Denials<
 
 /**
  * Checks whether a workload is ready for protect mode. It is ready if all of these hold:
- * - Protect mode would deny none of its known execs, apart from those that come from `kubectl exec`.
+ * - Protect mode would deny none of its known execs, apart from those that come from `kubectl exec` or that are already
+ *   denied.
  * - The policy's status is up to date, and none of the workload's running pods is in the state "not confirmed".
  * - One of its pods started while the policy was monitoring it, and no violations can have been lost since then.
  * - It has been monitored for `leastObservedMs`.
- * Protect mode then allows what the workload runs at startup, and what it ran while it was monitored. Protect mode may
- * still deny a rarer task, a new argument, a program of a new image, or an exec that no agent saw.
+ * With those exceptions, protect mode then allows what the workload runs at startup, and what it ran while it was
+ * monitored. Protect mode may still deny a rarer task, a new argument, a program of a new image, or an exec that no
+ * agent saw.
  */
 export function checkReadiness<Other extends KnownExec>(
   change: ProtectionChange,

@@ -5,7 +5,7 @@ import type { StateOfPod } from './workload-state.ts';
 export interface Protection {
   /** Whether every pod has the state `protected`, apart from the pods that {@link addPodProtection} skips. */
   readonly isProtected: boolean;
-  /** The names of the policies that deny programs in at least one container of every pod. */
+  /** The names of the policies that deny programs in at least one container of every pod that is not skipped. */
   readonly denyingPolicies: readonly string[];
 }
 

@@ -20,7 +20,7 @@ const NO_POLICY = 'no policy applies';
 /**
  * The result of an entry: `fail` for a denied exec, `warn` for one that was only reported, and `pass` for a policy
  * without an active violation of the workload. `error` means that a policy is missing or cannot be enforced, and `skip`
- * that a container has no policy or that a policy's status is full.
+ * that no policy restricts a container or that a policy's status is full.
  */
 type Outcome = 'pass' | 'fail' | 'warn' | 'error' | 'skip';
 
