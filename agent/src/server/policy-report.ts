@@ -1,12 +1,13 @@
 // Converts the states of this node's policies into the form that the agent reports to the controller.
 //
 // Each state has a "digest", a hash of the policy's rules. That hash does not show the policy's "roles": whether it
-// sets `binding.namespaceDefault` or `binding.allPods`. A client that sets `with_roles` gets a digest that covers the
-// roles too (`digestWithRoles`). Other clients, and `ListPoliciesStatus`, get the digest of the rules alone.
+// applies to pods through `binding.namespaceDefault` or `binding.allPods`. A client that sets `with_roles` gets a
+// digest that covers the roles too (`digestWithRoles`). Other clients, and `ListPoliciesStatus`, get the digest of the
+// rules alone.
 //
 // The agent reports two features that show the controller how far it can trust these states:
-// - `roles`: the agent supports `with_roles`, and reports a change of a policy only after it has bound the running
-//   containers again (cluster/confirmed-policies.ts).
+// - `roles`: the agent supports `with_roles`, and reports a change of a policy only after it has tried to bind the
+//   running containers again (cluster/confirmed-policies.ts).
 // - `owners`: the agent finds a pod's workload through owner references. If a policy has an exception for a custom
 //   workload kind, the controller counts only such agents as ready.
 //

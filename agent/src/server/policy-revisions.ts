@@ -1,5 +1,5 @@
 // Gives each change of a policy's state a sequence number, so that a client can ask for only the changes that it has
-// not seen. The cost of a request does not depend on the number of unchanged policies.
+// not seen. Those changes are found without going through the unchanged policies.
 
 import { randomUUID } from 'node:crypto';
 import { fillPage } from '@runtime-enforcer/rpc/page-size';

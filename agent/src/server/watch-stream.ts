@@ -28,9 +28,9 @@ const HEARTBEAT_MS = 30_000;
 const DEBOUNCE_MS = 250;
 
 /**
- * If more policies than this have changed, the agent sends the client one hash over all policies instead of listing the
- * changes. For fewer changes the list is better: it is just as cheap, and it also works if the client expects a
- * different hash.
+ * If more policies than this have changed, the agent tries to send a summary (policy-summarizer.ts) instead of listing
+ * the changes, provided that the client has asked for summaries. For fewer changes the list is better, because it also
+ * works if the client expects a different hash.
  */
 const MAX_LISTED = 16;
 /**
@@ -64,8 +64,8 @@ export interface WatchTimings {
 
 /**
  * Streams reports to a client until `signal` is aborted. It first sends everything that the client has not seen yet,
- * and then each further change. Only one report is in flight at a time, so a slow client gets the latest state instead
- * of a backlog of reports. Rejects if `send` rejects.
+ * and then each further change. The next report is built only after `send` has resolved, so a slow client gets the
+ * latest state instead of a backlog of reports. Rejects if `send` rejects.
  */
 export async function streamReports(
   sources: WatchSources,
@@ -164,8 +164,8 @@ function logPages(sources: WatchSources, cursors: WatchCursors, credit?: EntryCr
 }
 
 /**
- * The maximum number of violations, and of learned programs, in one report. Building a page of this size blocks the
- * event loop for about a millisecond.
+ * The maximum number of violations, and of learned programs, in one report. It is small, because building a report
+ * blocks the event loop.
  */
 const MAX_ENTRIES = 64;
 

@@ -41,6 +41,7 @@ export interface ScanResult {
 interface KnownFile {
   /**
    * The file's device, inode, size and timestamps at the last read. While they are equal, the file is not read again.
+   * The value is empty if the file must be read in any case.
    */
   signature: string;
   digest: string;
@@ -120,7 +121,8 @@ export function createDirectoryScan(directory: string): DirectoryScan {
         }
       }
       // If a known file has just disappeared, it may have been renamed. Its removal is reported only after a delay, so
-      // delay new files too. The removal of the old name and the addition of the new name are then reported together.
+      // delay new files too. The removal of the old name and the addition of the new name are then usually reported
+      // together.
       const mayBeMoved = changing;
       let changedBytes = 0;
       let start = 0;

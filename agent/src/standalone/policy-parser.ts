@@ -12,7 +12,7 @@ import {
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { builtFiles } from '../base/built-files.ts';
 
-/** The largest file that is parsed on the main thread. Parsing a file of this size takes some tens of milliseconds. */
+/** The largest file that is parsed on the main thread. */
 const INLINE_BYTES = 8 * 1024;
 /** How long the worker thread may take to parse one file. */
 const PARSE_TIMEOUT_MS = 60_000;
@@ -30,7 +30,10 @@ function startThread(): Worker {
 }
 
 export interface PolicyParser {
-  /** Parses the policies in a file. Never rejects, because all errors are part of the result. */
+  /**
+   * Parses the policies in a file. Errors in the file are part of the result, and so is a crash or a timeout of the
+   * worker thread.
+   */
   parse(source: SourceFile): Promise<Documents<WorkloadPolicy>>;
   stop(): Promise<void>;
 }

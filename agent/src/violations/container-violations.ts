@@ -1,6 +1,6 @@
-// Counts the violations of one policy in one container exactly. The kernel sends an event for the first occurrence of a
-// violation. After that it only increments a counter, which the agent reads periodically. Each distinct violation has
-// an entry here, but the number of entries is limited, so a new executable can displace an old entry.
+// Counts the violations of one policy in one container. The kernel sends an event for the first occurrence of a
+// violation. After that it normally only increments a counter, which the agent reads periodically. Each distinct
+// violation has an entry here, but the number of entries is limited, so a new executable can displace an old entry.
 // The kernel also keeps a total for the container. Whatever part of that total no present or displaced entry accounts
 // for is reported as one violation without a path, called the overflow.
 
@@ -20,8 +20,8 @@ import {
 } from './violation-entries.ts';
 
 /**
- * The maximum number of kernel counters that are tracked for one container. One violation can have several counters,
- * because the kernel keeps one for each allow-list, caller and command.
+ * The maximum number of kernel counters that are tracked for one container and policy. One violation can have several
+ * counters, because the kernel keeps one for each allow-list, caller and command.
  */
 const MAX_KEYS_PER_CONTAINER = 4 * MAX_VIOLATIONS_PER_CONTAINER;
 /**
@@ -38,8 +38,8 @@ const MAX_STORED_KEYS = 8;
 /** The agent's view of one counter in the kernel's `seen` map. */
 interface Counter {
   /**
-   * The violation whose repeats this counter counts. It is undefined until the agent has read the kernel's event about
-   * the first occurrence, because only that event contains the executable's path.
+   * The violation whose repeats this counter counts. It is undefined while the agent does not know the executable's
+   * path, which the kernel sends in the event about the first occurrence.
    */
   entry: ViolationEntry | undefined;
   /**
@@ -167,8 +167,8 @@ export class ContainerViolations {
       counter.count ??= 1n;
       addOccurrences(entry, occurrence, counter.count);
     } else {
-      // The kernel sends an event only when it creates a counter. So a second event for the same counter means that the
-      // kernel has evicted the counter from its map, and has created it again with a count of 1.
+      // The kernel sends an event when it finds no counter, and then sets the counter to 1. So after a second event the
+      // counter has started again, for example because the kernel had evicted it from its map.
       addOccurrences(entry, occurrence, 1n);
       counter.count = 1n;
     }
@@ -326,7 +326,7 @@ export class ContainerViolations {
       this.#orphans.delete(key);
       const { latest } = orphan;
       const inherited = this.#inherited.get(execOfKey(key));
-      // `inherited` is the same violation as it was saved before the agent restarted. Its count already includes any
+      // `inherited` is the same violation as it was saved before the agent restarted. Its count may already include a
       // kernel counter that began before the last saved occurrence. So only a counter that began later is added.
       if (inherited !== undefined && latest.firstMs > inherited.untilMs) {
         this.#counters.set(key, { entry: inherited.entry, count: latest.count });

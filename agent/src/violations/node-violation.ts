@@ -9,9 +9,10 @@ import type { RecordKey } from '../kernel/enforcer.ts';
 
 /**
  * A violation in one container of this node, with the number of its occurrences. The agent uses this type from the
- * kernel's event to the report for the controller. Its strings are chosen by tenants, and must not be trusted. If
+ * kernel's event to the report for the controller. Tenants choose many of its strings, so they must not be trusted. If
  * `overflow` is set, the object instead counts all violations of the container that the agent does not track
- * individually. `executablePath` is then empty, and `action` is that of the latest such violation.
+ * individually. `executablePath` is then empty, and `action` is that of the latest such violation, if the agent knows
+ * it.
  */
 export interface NodeViolation extends Violation {
   readonly containerId: string;
@@ -36,8 +37,8 @@ export interface NodeViolation extends Violation {
   readonly otherRecords?: readonly (readonly [key: RecordKey, count: number])[];
   /**
    * The agent tracks a limited number of violations for each container and policy, and drops some to make room for
-   * others. This is the number of occurrences of all dropped violations. The next agent needs it, because the kernel's
-   * total still includes them.
+   * others. This is the number of occurrences that the kernel had counted for the dropped violations. The next agent
+   * needs it, because the kernel's total still includes them.
    */
   readonly displacedCount?: number;
   /**
@@ -46,7 +47,10 @@ export interface NodeViolation extends Violation {
   readonly displaced?: true;
 }
 
-/** Returns a key that is equal for all occurrences of the same violation of one policy in one container. */
+/**
+ * Returns a key that is equal for all occurrences of the same violation of one policy in one container. A program that
+ * was found already running has a different key than the execs that the kernel counted.
+ */
 export function nodeViolationKey({
   containerId,
   policyName,

@@ -12,9 +12,9 @@ import type { RecordKey } from '../kernel/enforcer.ts';
 import { type Occurrence, withArgumentsCut, withoutArguments, withoutCaller } from './occurrence.ts';
 
 /**
- * The maximum number of executables whose violations are tracked for one container. An executable counts again for each
- * mode and each use, for example as a program and as a library. A further executable either displaces a less important
- * one, or is counted without its path.
+ * The maximum number of executables whose violations are tracked for one container and policy. An executable counts
+ * again for each mode and each use, for example as a program and as a library, and again if it was found already
+ * running. A further executable either displaces a less important one, or is counted without its path.
  */
 export const MAX_VIOLATIONS_PER_CONTAINER = 100;
 /**
@@ -51,8 +51,8 @@ export const MAX_VARIANTS = {
   perContainer: 100,
 } as const;
 /**
- * The limits that are used when saved violations are restored after a restart of the agent. They are all infinite,
- * because the real limits were applied before the violations were saved.
+ * The replacement for `MAX_VARIANTS` that is used when saved violations are restored after a restart of the agent. Its
+ * limits are all infinite, because the real limits were applied before the violations were saved.
  */
 export const NO_LIMITS = {
   withArguments: Infinity,

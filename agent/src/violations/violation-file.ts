@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { hasValidRecords, isCount, isTime, nodeViolationKey, type NodeViolation } from './node-violation.ts';
 
-/** The longest line that is read from the file. The agent only writes shorter lines. */
+/** The longest line that is read from the file. A longer line is skipped. */
 const MAX_LINE_CHARACTERS = 64 * 1024;
 const VIOLATION = 'policy_violation';
 const OVERFLOW = 'policy_violation_overflow';

@@ -1,5 +1,5 @@
-// Counts the violations of all containers, separately for each policy. A new violation is reported at once, and its
-// repeats are reported when the kernel's counters are read.
+// Counts the violations of all containers, separately for each policy. A new violation is reported at once if there is
+// room to track it, and its repeats are reported when the kernel's counters are read.
 
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';

@@ -21,8 +21,9 @@ import { exceptionsOf } from './exceptions.ts';
 
 /**
  * The mutating webhook that records in a policy's annotations who changed its spec, who added each exception and when,
- * and who asked to acknowledge each violation. It discards any values that the client has put into those annotations,
- * so that they cannot be forged.
+ * and who asked to acknowledge each violation. It discards any values that the client has put into those annotations.
+ * While no controller answers, a client can still set the annotations about exceptions, because the chart does not
+ * require this webhook for them.
  */
 export function* recordAuthors(
   { object, oldObject, user }: AdmissionRequest,

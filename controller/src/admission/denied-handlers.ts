@@ -8,7 +8,7 @@ import { type PolicySource, readTemplatePolicies, type ReviewedTemplate } from '
 
 /**
  * Returns a warning for each exec probe or lifecycle hook of a pod template that a policy would deny through its rules
- * on callers and arguments.
+ * on callers and arguments. Only the first `MAX_CONTAINERS` containers are checked.
  * @throws ApiError or ConnectionError if a policy cannot be read
  */
 export async function describeDeniedHandlers(

@@ -39,7 +39,7 @@ interface ExclusionSources {
 
 /**
  * Wraps a webhook so that it also warns if a pod without a policy label is placed on a node that cannot have an agent.
- * A pod with the label gets that warning from the webhook in policy-label.ts, unless the pod has an owner.
+ * Pods with the label are left to the webhook in policy-label.ts, which skips some, such as pods that have an owner.
  */
 export function withExclusionWarning(sources: ExclusionSources, admit: Admit): Admit {
   return async (request, signal) => {
@@ -54,8 +54,8 @@ export function withExclusionWarning(sources: ExclusionSources, admit: Admit): A
 }
 
 /**
- * Returns a warning if the pod has a policy in protect mode, but names a node that cannot have an agent. If the policy
- * or the node cannot be read, there is no warning, and an alert reports the pod later.
+ * Returns a warning if the pod has a policy in protect mode, but names a node that cannot have an agent. There is no
+ * warning for a DaemonSet, or if the policy or the node cannot be read.
  */
 export async function describeExcludedNode(
   sources: ExclusionSources,
@@ -69,8 +69,8 @@ export async function describeExcludedNode(
   try {
     const policy = await findProtectingPolicy(sources, template, limited);
     if (policy === undefined) return [];
-    // The node is fetched because only the leader caches nodes. A list is used because the controller may not `get`
-    // nodes.
+    // The node is fetched because only the leader caches nodes. A list is used because the chart lets the controller
+    // `get` nodes only if the certificates come from cert-manager's CSI driver.
     const { objects } = await listAllPages(client, {
       path: collectionPath(NODES),
       query: { fieldSelector: `metadata.name=${nodeName}` },

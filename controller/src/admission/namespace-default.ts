@@ -39,8 +39,8 @@ export function findCoveringPolicies(
 
 /**
  * Creates the webhook that annotates a new pod if its namespace's default policy, or the namespace's own policy for all
- * pods, covers it. It removes the annotation from any other pod. The admission policy `require-policy` needs the
- * annotation, because CEL cannot look up policies. Agents ignore it.
+ * pods, covers it. It removes the annotation from any other pod that it is called for. The admission policy
+ * `require-policy` needs the annotation, because CEL cannot look up policies. Agents ignore it.
  */
 export function createNamespaceDefaultAdmission({ implicitIn, ownNamespace }: ImplicitPolicies): Admit {
   return ({ namespace, object }) => {

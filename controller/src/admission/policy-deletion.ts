@@ -38,8 +38,8 @@ const DEFAULT_REMEDY =
  * its pod's label names a missing policy. A container that relied on the namespace's default policy would restart
  * without it. The webhook always allows a deletion in a terminating namespace. These pods do not count:
  * - Pods that have finished.
- * - Pods that are being deleted, alone or with their workload. An agent keeps a deleted policy until its last container
- *   has ended.
+ * - Pods that are being deleted, alone or with their workload. If such a pod names the policy in its label, its running
+ *   containers keep their allow-lists.
  * - Pods that the policy covers only through `binding.allPods`. They can run and restart without it.
  */
 export function createPolicyDeletionAdmission(

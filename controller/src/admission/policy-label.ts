@@ -74,8 +74,8 @@ export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
       if (label === undefined || isMirror) return ALLOWED;
       const policy = await missing(namespace, label, signal);
       if (policy !== undefined) return unknownPolicyOfPod(namespace, policy, unknownPolicy);
-      // A pod with an owner was created by a controller, such as that of ReplicaSets. No user would see warnings about
-      // such a pod, so none are computed.
+      // A pod with an owner is usually created by a controller, such as that of ReplicaSets. No user would see the
+      // warnings then, so they are not computed.
       return object.metadata['ownerReferences'] === undefined
         ? await warnOfEffects(request, signal)
         : ALLOWED;

@@ -9,7 +9,7 @@ import { type AdmissionRequest, type Admit, ALLOWED, refused } from './admission
 /**
  * Creates the webhook that guards the label with which a user asks to promote a proposal. Promotion creates a policy,
  * so a user needs the permission to create policies in order to set or change the label, or to change the spec of a
- * labelled proposal. The agents lack that permission, so a compromised node cannot promote.
+ * labelled proposal. The agents lack that permission, so an agent's credentials cannot be used to promote.
  */
 export function createPromoteLabelAdmission(client: ApiClient): Admit {
   return async (request, signal) => {

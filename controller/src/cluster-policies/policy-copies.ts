@@ -127,8 +127,9 @@ function patchAnnotation(
     path: '/metadata/annotations',
     value: { [TEMPORARY_EXCEPTIONS_KEY]: text },
   };
-  // A tenant could fill the copy's annotations up to their size limit, so that this patch would be refused and the
-  // rules could never be updated. If they are that full, all other annotations are therefore dropped.
+  // Under an earlier release, a tenant could fill the copy's annotations up to their size limit. This patch could then
+  // be refused, and the rules would not be updated. If the annotations are that full, all other annotations are
+  // therefore dropped.
   if (isCrowded) return [replacement];
   const path = `/metadata/annotations/${TEMPORARY_EXCEPTIONS_KEY.replace('/', '~1')}`;
   if (text === undefined)

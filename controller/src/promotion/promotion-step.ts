@@ -59,8 +59,8 @@ export interface FailedPromotion {
   /** Whether the proposal's status did not show this failure yet, so that it still needs an Event. */
   readonly isNew: boolean;
   /**
-   * The delay before the promotion is tried again. If this is undefined, it is tried again only when the proposal or a
-   * policy changes.
+   * The delay before the promotion is tried again. If this is undefined, it is tried again when the proposal or a
+   * related policy changes, or when a new leader starts.
    */
   readonly retryMs?: number;
 }

@@ -43,7 +43,8 @@ export interface LogEntry<T> {
  * sequence number, and reading deletes nothing.
  * When a key changes after its entry was read, the log adds a new entry that has the old one as `previous`, and keeps
  * the old one until it is acknowledged. A reader that processes each entry once, in order, and adds up the differences
- * therefore counts exactly, even if it has to read entries again after an error.
+ * therefore counts exactly, even if it has to read entries again after an error. Counts can still be lost if too many
+ * removed keys are waiting (see `MAX_ENDED`).
  */
 export interface CumulativeLog<T> {
   /**
@@ -65,8 +66,9 @@ export interface CumulativeLog<T> {
    * Returns up to `limit` entries whose sequence number is greater than `cursor`, and the cursor for the next call.
    * `more` says whether further entries are waiting.
    *
-   * The log keeps the returned entries until `acknowledge` is called. If too many of them are outdated but not yet
-   * acknowledged (see `MAX_SUPERSEDED`), this method returns no new ones, so that the log cannot grow without limit.
+   * The log keeps the returned entries until `acknowledge` is called, except as described at `MAX_ENDED`. If too many
+   * entries are outdated but not yet acknowledged (see `MAX_SUPERSEDED`), this method returns no new ones, so that the
+   * log cannot grow without limit.
    */
   changedSince(
     cursor: number,

@@ -48,7 +48,7 @@ const RETRY_MS = 1_000;
 const PURGE_MS = 6 * 3_600_000;
 /** The maximum number of changes that are written in one call. */
 const CHUNK_LINES = 512;
-/** If the log has more files than this, they are merged into one. Every start of the agent adds a file. */
+/** If the log has more files than this, they are merged into one. A restarted agent begins a new file. */
 const MAX_SEGMENTS = 64;
 /**
  * Limits the changes that wait in memory to be appended to the log file, for example while the disk is full. The limit
@@ -363,8 +363,8 @@ export class LogStore<T> {
     try {
       while (this.#hasWork()) {
         await this.#writeBatch();
-        // The controller can read an entry only after the entry is synced to disk. This loop never ends while changes
-        // keep arriving, so syncing only after the loop could hold the entries back indefinitely.
+        // Normally the controller can read an entry only after the entry is synced to disk. This loop never ends while
+        // changes keep arriving, so syncing only after the loop could hold the entries back indefinitely.
         if (performance.now() - this.#lastSyncMs >= SYNC_MS) await this.#sync();
       }
       const due = this.#lastSyncMs + syncIntervalMs - performance.now();
