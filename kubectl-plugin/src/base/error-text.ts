@@ -6,7 +6,7 @@ import { kubectlPrefix, pluginPrefix } from './programs.ts';
 
 /** The message and exit code with which the plugin reports an error. The message never contains a stack trace. */
 export interface ErrorReport {
-  /** The message as lines for a terminal, in which suggested commands are never wrapped or cut. */
+  /** The message as lines for a terminal. The `commands` of a PluginError come last, and are never wrapped or cut. */
   readonly lines: readonly Line[];
   /** The same message as one plain string. */
   readonly text: string;

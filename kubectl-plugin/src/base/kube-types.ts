@@ -34,8 +34,8 @@ export type Stored<T = unknown> = KubeObject & { readonly metadata: Model<V1Obje
 /**
  * The type of data that should have the shape `T`, but that nothing has validated, such as a manifest from a file. The
  * compiler knows the field names, but requires `?.` at each step and a function such as {@link textOf} or
- * {@link listOf} to read a value. Malformed data therefore cannot make the reading code throw. Every {@link Model} can
- * be used as this type too.
+ * {@link listOf} to read a value. That guards the reading code against missing fields and values of the wrong type.
+ * Every {@link Model} can be used as this type too.
  */
 export type Unchecked<T> = T extends Date | string | number | boolean
   ? unknown

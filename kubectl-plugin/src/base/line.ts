@@ -1,5 +1,5 @@
-// This file defines the lines that commands print for people. Output to a pipe is never wrapped, whereas `Screen` wraps
-// the lines for a terminal.
+// This file defines the lines that commands print for people. These lines are not wrapped for a pipe, whereas `Screen`
+// wraps them for a terminal.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 
 /** One line of output. A plain string is prose, which may be wrapped on a terminal. */

@@ -24,10 +24,7 @@ import { textOf, unchecked } from './kube-types.ts';
 import { isTruncatedJson, MAX_OBJECTS, type Part, splitDocuments, splitItems } from './manifest-text.ts';
 import { PluginError, UsageError } from './plugin-error.ts';
 
-/**
- * The most JSON or YAML values that all files of a command may contain. 100 MB of kubectl's JSON have about two
- * million.
- */
+/** The most JSON or YAML values that the files of one call of {@link readManifests} may contain together. */
 const MAX_VALUES = 10_000_000;
 const MAX_DEPTH = 200;
 const START: Position = { line: 1, column: 1 };
@@ -213,7 +210,7 @@ function identityOf(data: unknown): Pick<Manifest, 'group' | 'kind' | 'name' | '
 
 /**
  * The syntax tree of the document in which a position was last looked up. Only one tree is cached, because a tree takes
- * fifty times the memory of its text.
+ * much more memory than its text.
  */
 let lastTree: { readonly part: Part; readonly documents: readonly YamlDocument[] } | undefined;
 

@@ -6,7 +6,7 @@ export interface Part extends Position {
   readonly text: string;
 }
 
-/** The most objects that all files of one command may contain together. */
+/** The most objects that the files of one call of `readManifests` may contain together. */
 export const MAX_OBJECTS = 500_000;
 
 const DOCUMENT_START = /^---(?=\s|$)/gm;

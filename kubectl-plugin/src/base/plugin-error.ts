@@ -4,7 +4,7 @@ export { UsageError } from '@runtime-enforcer/api/base/errors';
 
 /** An error that the user can act on. The message names the affected object. */
 export class PluginError extends Error {
-  /** What the user should do about the error. It is undefined if the message already makes that clear. */
+  /** What the user should do about the error. Not every error has such advice. */
   readonly remedy: string | undefined;
   /** Commands that are printed after the remedy, each on a line of its own and never wrapped. */
   readonly commands: readonly string[];

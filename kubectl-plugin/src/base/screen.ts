@@ -23,8 +23,8 @@ const PLAIN = /^[\w./-]*$/;
 /** Matches the paths in the JSON of the annotation that stores temporary exceptions. */
 const STORED_PATHS = /(?<=")\/[^"]*/g;
 /**
- * Matches the allowed shell commands in a message, as `formatSettings` prints them. They are printed without quotes, so
- * their end cannot be found, and the match includes the rest of the line.
+ * Matches the allowed shell commands in a message, as `formatSettings` prints them. They are usually printed without
+ * quotes, so their end cannot be found, and the match includes the rest of the line.
  */
 const LISTED_TEXTS = /allowedShellCommands: .*/;
 /**
@@ -77,8 +77,8 @@ export class Screen {
   }
 
   /**
-   * Wraps a line for a terminal of this width. A resulting line can still be too long, because words, suggested
-   * commands and users' paths and shell commands are never broken.
+   * Wraps a line for a terminal of this width. A resulting line can still be too long, because no break is made inside
+   * a word, a quotation, a recognized command, or a text that `keepWhole` has remembered.
    */
   layOut(line: Line, width: number): string[] {
     if (typeof line === 'string')
@@ -96,9 +96,9 @@ export class Screen {
   }
 
   /**
-   * Wraps one line of prose, and never breaks a suggested command in it. If the command follows a colon and no path
-   * comes before it, the command is put on a line of its own. The command ends at the next semicolon or at the end of
-   * the text.
+   * Wraps one line of prose, without breaking a suggested command that {@link COMMAND} recognizes. If the command
+   * follows a colon and no path comes before it, the command is put on a line of its own. That line usually ends at the
+   * next semicolon outside quotes, or else at the end of the text.
    */
   #layOutProse(label: string, indented: string, width: number): string[] {
     const text = indented.slice(indentOf(indented).length);

@@ -17,7 +17,7 @@ export type Note = Line | Warning;
 
 /** The standard streams of a command. */
 export interface Terminal {
-  /** Functions that colour text for stdout. They do nothing if stdout is not a terminal, or NO_COLOR is set. */
+  /** Functions that colour text for stdout. They do nothing if stdout is not a terminal, or NO_COLOR is not empty. */
   readonly colors: ReturnType<typeof colors.createColors>;
   /** Whether the user can answer a prompt. */
   readonly interactive: boolean;

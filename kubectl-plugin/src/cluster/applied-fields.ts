@@ -26,8 +26,8 @@ const TOOL_MANAGERS: readonly unknown[] = [
 const KUBECTL_MANAGER = 'kubectl';
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 /**
- * The largest spec that fits into the annotation of a client-side apply. The API server allows 256 KiB for all
- * annotations of an object, and this limit leaves room for the rest of the file.
+ * The size above which a spec may not fit into the annotation of a client-side apply. The API server allows 256 KiB for
+ * all annotations of an object, and this limit leaves room for the rest of the file.
  */
 const MAX_APPLIED_SPEC_BYTES = 254 * 1024;
 const RULE_FIELDS = ['executables', 'defaultRules', 'rulesByContainer'];
@@ -92,8 +92,8 @@ export function withLastApplied(object: Stored, paths: readonly FieldPath[]): Ku
 
 /**
  * Returns the policy with new `managedFields`, in which the spec fields that the plugin wrote belong to the tool that
- * applies the policy server-side, such as Argo CD. Returns undefined if no tool applies the policy, or if the plugin
- * owns no spec field.
+ * applies the policy server-side, such as Argo CD. The parts from {@link findUnappliedParts} keep their owners. Returns
+ * undefined if no tool applies the policy, or if the plugin owns no spec field.
  * The result must be sent in a separate request that changes no spec field. Otherwise the API server would make the
  * plugin the owner of the changed fields again.
  * @param before the policy before the command changed it

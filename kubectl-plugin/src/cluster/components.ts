@@ -17,7 +17,7 @@ import { ignoreForbidden, listObjects, PODS } from './objects.ts';
 type ComponentName = 'agent' | 'controller' | 'debugger';
 
 const COMPONENT_LABEL = 'app.kubernetes.io/component';
-/** The label selector for all objects of Runtime Enforcer, whatever the name of the Helm release is. */
+/** The label selector for the chart's objects except the CRDs, whatever the name of the Helm release is. */
 export const PRODUCT_SELECTOR = 'app.kubernetes.io/part-of=runtime-enforcer';
 
 /**
@@ -50,8 +50,9 @@ export interface Components extends Readonly<Record<ComponentName, Pod[]>> {
 }
 
 /**
- * Lists the pods of the agent, the controller and the debugger. Pods that Kubernetes has already replaced are left out.
- * The newest ready controller pod comes first, because its arguments best show the current configuration.
+ * Lists the pods of the agent, the controller and the debugger. Pods that have ended are left out, unless such a pod is
+ * the newest agent pod of its node. The newest ready controller pod comes first, because its arguments best show the
+ * current configuration.
  * @throws ApiError if the user may not list pods in all namespaces
  */
 export async function findComponents(client: ApiClient): Promise<Components> {
@@ -138,9 +139,9 @@ interface ExemptNamespaces {
 }
 
 /**
- * Returns the namespaces that cluster policies leave out by default, as given by the controller's
- * `--exempt-namespaces`. `byAll` has the namespaces that every controller pod exempts, and `byAny` those that at least
- * one pod exempts. Both lists are empty if the user may not list the controller's pods.
+ * Returns the namespaces that cluster policies leave out by default in addition to `kube-system`, as given by the
+ * controller's `--exempt-namespaces`. `byAll` has the namespaces that every controller pod exempts, and `byAny` those
+ * that at least one pod exempts. Both lists are empty if the user may not list the controller's pods.
  */
 export async function findExemptNamespaces(client: ApiClient): Promise<ExemptNamespaces> {
   const pods = (await findComponents(client).catch(ignoreForbidden))?.controller ?? [];

@@ -8,7 +8,7 @@ import { POD_TEMPLATE, type WorkloadResource } from './workloads.ts';
 /**
  * Looks up a custom resource type through API discovery. The `kind` of the result includes the API group, as in
  * `Rollout.argoproj.io`. Returns undefined if no namespaced resource has that name.
- * @param type a name that kubectl would accept, such as `rollout`, `ro` or `rollouts.argoproj.io`
+ * @param type a resource name with or without its API group, such as `rollout`, `ro` or `rollouts.argoproj.io`
  * @throws UsageError if several API groups have a resource of that name
  */
 export async function findCustomWorkload(

@@ -47,8 +47,8 @@ const POLICY_KINDS: ReadonlySet<string | undefined> = new Set([
 
 /**
  * Returns a connection that warns when a command changes the spec of an object that is managed from git, for example by
- * Argo CD. For a policy, the warning prints the file to commit. If `showsChange` is true, the warning prints a diff
- * instead.
+ * Argo CD. For an edited policy, the warning prints the file to commit. If `showsChange` is true, the warning prints a
+ * diff instead.
  * The connection learns from GET responses which objects are managed from git. So a command gets the warning only if it
  * reads the object before changing it.
  */

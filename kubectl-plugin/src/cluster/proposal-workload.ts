@@ -98,8 +98,9 @@ function toRunningPod(pod: Pod): RunningPod {
 }
 
 /**
- * Returns the paths of a proposal whose programs have not been started for the duration `unusedFor`, such as `14d`.
- * Programs that a running pod needed at its start, and the programs of probes and hooks, never count as unused.
+ * Returns the paths of a proposal whose programs have not been started for the duration `unusedFor`, such as `14d`. A
+ * program is left out if the proposal's status lists it for a probe or a hook, or shows that a running pod may have
+ * needed it at its start.
  */
 export async function findUnused(
   connection: Connection,

@@ -89,8 +89,8 @@ export function withHandedOverFields(policy: Stored): KubeObject | undefined {
 
 /**
  * Returns the spec fields that a client-side `kubectl apply` would never remove, because another client wrote them and
- * they are not in the last applied file. Single items of a list do not count, because such an apply replaces the whole
- * list.
+ * they are not in the last applied file. The items of a list that the file has do not count, because such an apply
+ * replaces the whole list.
  */
 function findUnrecorded(policy: Stored): OwnedField[] {
   const file = readAppliedFile(policy);

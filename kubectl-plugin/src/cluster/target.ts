@@ -78,7 +78,7 @@ function userOf(config: Kubeconfig, flags: KubeFlags, context: Context | undefin
   const known = config.users.find(({ user }) => user.name === name);
   if (known === undefined && flags.user !== undefined) throw missingEntry('user', flags.user);
   const { token, username, password, clientCertificate, clientKey } = flags;
-  // --token replaces all other credentials of the user.
+  // --token replaces all credentials that the kubeconfig has for the user.
   const credentials = token === undefined ? known?.user : { token };
   const user: Writable<User> = { ...credentials, name: known?.user.name ?? FLAG_ENTRY };
   if (username !== undefined) user.username = username;

@@ -12,7 +12,8 @@ import { findPolicies } from '../cluster/policy-lookup.ts';
 
 /**
  * Implements `policy ack`, which marks violations as handled. If the user selects violations with filters or `--all`
- * instead of by ID, the command lists them first. On a terminal, it then asks for confirmation.
+ * instead of by ID, the command lists them first. On a terminal, it then asks for confirmation, except with `--yes` or
+ * `--dry-run`.
  */
 export const acknowledge = createWriteCommand(EDITING, async (context, [operand, ...idTexts], options) => {
   const name = operand === undefined ? undefined : policyName(operand);

@@ -22,8 +22,8 @@ import { resolveWorkloadOption } from '../views/workloads/workload-names.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
 /**
- * The options that cannot be used when `policy allow --from-violations` acts on a whole namespace or cluster. That form
- * of the command allows only shell commands, and these options concern other permissions.
+ * The boolean options that cannot be used when `policy allow --from-violations` acts on a whole namespace or cluster.
+ * That form of the command allows only shell commands, and these options concern other permissions.
  */
 const SINGLE_FLAGS = ['allow-drift', 'foreign-root', 'pattern', 'library', 'add-container'];
 

@@ -270,7 +270,7 @@ async function findNextSteps(
   const storedSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, records));
   // If the command of a denied shell is unknown, `nextSteps` suggests recording the arguments of violations. Only in
   // that case does `adviseOnReleases` look for a better suggestion. If the denials began with a new version of the
-  // workload, it suggests monitor mode, so that recording the commands needs no further failed rollout.
+  // workload, it can suggest monitor mode, so that recording the commands needs no further failed rollout.
   const isUnknown = nextSteps.some(({ options }) => options.some(({ kind }) => kind === 'record'));
   return {
     storedSteps,

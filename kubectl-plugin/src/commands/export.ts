@@ -211,8 +211,8 @@ async function toPolicy(
 
 /**
  * Returns the file name for an exported policy: `NAMESPACE.NAME.yaml`, or `_cluster.NAME.yaml` for a cluster policy.
- * All files share one directory, so that `kubectl apply -f` needs no recursion. The names cannot collide, because a
- * namespace contains neither a dot nor an underscore.
+ * All files share one directory, so that `kubectl apply -f` needs no recursion. Different policies get different names,
+ * because a namespace contains neither a dot nor an underscore.
  */
 function fileNameOf({ metadata: { namespace = '_cluster', name } }: KubeObject): string {
   return `${encodeURIComponent(`${namespace}.${name}`)}.yaml`;

@@ -113,8 +113,8 @@ class WorkloadDrafter {
   readonly errors: string[] = [];
   /**
    * The results of analyzing each container's image, keyed by `NAMESPACE/POLICY/CONTAINER`. A key has several results
-   * if several workloads share a policy. `--restrict` needs all of them to decide which programs only scripts and
-   * probes may start.
+   * if several workloads share a policy. Results are kept only with `--restrict`, which needs all of them to decide
+   * which programs only scripts and probes may start.
    */
   readonly #analyses = new Map<string, readonly Analysis[]>();
   readonly #options: DrafterOptions;

@@ -95,8 +95,8 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
 
 function findRequestedStep(workload: WorkloadDetails, request: ProtectRequest): WorkloadStep {
   const { row } = workload;
-  // The command `protect` never weakens protection. If the user passes `--mode monitor` for a workload that is already
-  // protected, change nothing and suggest `unprotect` instead.
+  // This command must not switch a policy back to monitor mode. If the user passes `--mode monitor` for a workload
+  // whose own policy is in protect mode, change nothing and suggest `unprotect` instead.
   if (request.namesMonitor && isDenying(workload))
     return manual(
       'the policy is already in protect mode, and protect never lowers protection',

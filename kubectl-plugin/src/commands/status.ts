@@ -65,8 +65,8 @@ export const status: RunCommand = async (context, _operands, options) => {
 
 /**
  * Returns the pods, with an explanation added to each one in which a container may run unchecked. That happens if the
- * container started while its node's agent was down. The pod's state does not show this, because all pods on a node
- * without a ready agent are "not confirmed", even those that the kernel still checks.
+ * container started while its node's agent was down. The pod's state does not show this, because on a node without a
+ * ready agent, the pods that the kernel still checks are "not confirmed" too.
  */
 async function markUncheckedContainers(
   client: ApiClient,

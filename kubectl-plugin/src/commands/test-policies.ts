@@ -51,8 +51,8 @@ const OTHER_KINDS: readonly string[] = [
 type Output = Pick<Terminal, 'note' | 'screen'>;
 
 /**
- * Implements `test DIR`, which runs every PolicyTest below a directory, without a cluster. The exit code is 3 if a test
- * fails.
+ * Implements `test DIR`, which runs the PolicyTests in the YAML files below a directory, without a cluster. The exit
+ * code is 3 if a test fails.
  */
 export const testPolicies: RunCommand = async ({ terminal, now }, [operand = ''], options) => {
   const format = options.text('output') ?? 'text';
@@ -87,7 +87,10 @@ export const testPolicies: RunCommand = async ({ terminal, now }, [operand = '']
   return failed > 0 ? EXIT_FINDING : EXIT_OK;
 };
 
-/** Returns the sorted paths of the YAML files below a directory. If `path` is a file, returns only that path. */
+/**
+ * Returns the sorted paths of the YAML files below a directory, without those that are symbolic links. If `path` is a
+ * file, returns only that path.
+ */
 async function yamlFiles(path: string): Promise<readonly string[]> {
   try {
     if (!(await stat(path)).isDirectory()) return [path];

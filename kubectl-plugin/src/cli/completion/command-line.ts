@@ -63,7 +63,7 @@ class TypedLine {
   readonly usedOptions = new Set<string>();
   /** The option whose value is the next word. */
   pendingOption: KnownOption | undefined;
-  /** Whether `--` was read, after which every word is an operand. */
+  /** Whether `--` was read, after which no word is an option. */
   isAfterOptions = false;
 
   constructor(root: CommandSpec) {
