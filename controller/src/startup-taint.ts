@@ -1,5 +1,5 @@
 // Removes the startup taint, which keeps workloads off a new node, once the node's agent enforces the policies. It also
-// removes the taint from nodes that cannot have an agent. It never adds the taint, and waits longer each time if
+// removes the taint from nodes that cannot have an agent. It never adds the taint, and retries with a backoff if
 // something else adds it again.
 
 import {

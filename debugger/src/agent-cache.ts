@@ -6,7 +6,7 @@ import { describeError } from '@runtime-enforcer/api/base/errors';
 
 /** The default time limit for reading all the state of one agent. */
 export const RESPONSE_TIMEOUT_MS = 30_000;
-/** The size limit for all responses of one agent together. A full node needs about a hundredth of it. */
+/** The size limit for all responses of one agent together. */
 const MAX_RESPONSE_BYTES = 32 * 1024 * 1024;
 /** Each string that an agent reports about a pod is truncated to this length. Valid Kubernetes names are shorter. */
 const MAX_TEXT_CHARACTERS = 512;
@@ -19,8 +19,8 @@ export interface AgentCache {
 }
 
 /**
- * Reads an agent's pods and the containers in its BPF maps. The time, the total size and the length of each string are
- * limited, because the agent may be faulty or compromised.
+ * Reads an agent's pods and the containers in its BPF maps. The time, the total size and the length of names and labels
+ * are limited, because the agent may be faulty or compromised.
  *
  * @param client the client for the agent, which this function closes at the end or when the signal is aborted
  * @throws Error if the pods cannot be read completely within those limits

@@ -23,7 +23,7 @@ export type DifferenceKind =
   /** The BPF maps have an entry for a cgroup that belongs to no container that the agent knows. */
   | 'kernel-stray'
   | 'kernel-untold'
-  /** A label was changed after the pod was created. This is only a remark, and not a fault. */
+  /** A label other than the policy label was changed after the pod was created. This is a remark, and not a fault. */
   | 'label-changed'
   /** The agent left some labels or containers out of its response. This is only a remark, and not a fault. */
   | 'agent-omitted';

@@ -130,8 +130,7 @@ function* readSpec(object: KubeObject, previous: KnownPolicy | undefined): Steps
 
 /**
  * Returns the edits that made a policy stricter, as items for `status.lostEvidence`. They are needed to decide whether
- * a workload is ready for protect mode. That is decided only for policies with `binding.allPods`, so the result is
- * empty for all others.
+ * a workload is ready for protect mode. The result is empty for a policy without `binding.allPods`.
  */
 function* findNarrowings(
   object: KubeObject,

@@ -111,7 +111,8 @@ export class PolicyCache {
     if (policy === undefined || !isImplicit(policy)) return pods.podsOf(key);
     const { namespace, name } = policy.metadata;
     const implicit = this.#selectionWith(policy);
-    // The replicas of a workload share one `traits` object, so the policies need to be selected only once for them.
+    // The replicas of a workload normally share one `traits` object, so the policies need to be selected only once for
+    // them.
     const groups = Map.groupBy(pods.podsIn(namespace), ({ traits }) => traits);
     return Array.from(groups).flatMap(([{ labels, isProductPod, containers }, replicas]) => {
       const namedKey = replicas[0]?.policy ?? '';

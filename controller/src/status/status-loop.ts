@@ -36,8 +36,8 @@ import type { StatusContext, StatusSettings } from './writing/status-writer.ts';
 const FIRST_REPORTS_MS = 30_000;
 const FIRST_REPORTS_POLL_MS = 50;
 /**
- * After a node reports a change, the statuses are updated only when no further change has arrived for `quietMs`, or at
- * the latest after `maxMs`. One write then covers all nodes that report the same change.
+ * After a node reports a change, the affected statuses are queued for an update when no further change has arrived for
+ * `quietMs`, or at the latest after `maxMs`. One write can then cover all nodes that report the same change.
  */
 const REPORT_DEBOUNCE = { quietMs: 300, maxMs: 5_000 };
 const MAX_ACKNOWLEDGE_INTERVAL_MS = 5_000;
@@ -57,7 +57,10 @@ export interface StatusLoopOptions extends StatusSettings {
    * certificate must name that agent's pod.
    */
   readonly agentServerName?: string | undefined;
-  /** The client certificates for calls to the agents. Without them no agent is read, and every node is `Missing`. */
+  /**
+   * The client certificates for calls to the agents. Without them no agent is read, and the nodes that need an agent
+   * are `Missing`.
+   */
   readonly certificates?: AgentClientOptions['certificates'] | undefined;
   /** The settings for OpenReports reports. Without them, no reports are written. */
   readonly reports?: ReportSettings | undefined;
@@ -252,8 +255,8 @@ export class StatusLoop implements LeaderTask {
   #onExclusionChange(nodeName: string): void {
     if (this.#state !== 'running') return;
     this.#changedExclusions.add(nodeName);
-    // Statuses have the field `podNodes` only in a cluster with a node that cannot have an agent. So when the first
-    // such node appears, the statuses of all policies are written.
+    // The field `podNodes` is added to statuses only in a cluster with a node that cannot have an agent. So when the
+    // first such node appears, the statuses of all policies are written.
     this.#onNodeChange(this.#hasHadExclusion ? 'policies' : 'all');
     this.#hasHadExclusion = true;
   }

@@ -49,8 +49,8 @@ export interface AgentFleet {
    */
   isOverdue(nodeName: string): boolean;
   /**
-   * Removes the nodes that have no pods at all from the record of nodes without a ready agent. Such nodes have probably
-   * left the cluster.
+   * Removes the nodes that have no unfinished pods from the record of nodes without a ready agent. Such nodes have
+   * probably left the cluster.
    * @param selectWithPods is given names of nodes, and returns the ones that still have pods
    */
   forgetDeparted(selectWithPods: (nodeNames: ReadonlySet<string>) => readonly string[]): void;
@@ -71,8 +71,8 @@ export interface AgentFleet {
    */
   hasHeldBack(): boolean;
   /**
-   * Tells every agent which of its violations and learned programs are now stored in a status, and allows it to send
-   * further ones if the controller has room.
+   * Tells each agent which of its violations and learned programs are now stored in a status, and allows it to send
+   * further ones if the controller has room. The calls run in the background, and skip agents that are out of contact.
    */
   acknowledge(): void;
   counts(): Readonly<Record<'reporting' | 'silent', number>>;
@@ -217,7 +217,7 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     const byName = new Map(Array.from(found, ([nodeName, { stream }]) => [nodeName, stream]));
     const healthy: { nodeName: string; agent: AgentStream }[] = [];
     const others: { nodeName: string; agent: AgentStream | undefined }[] = [];
-    // Every status sorts its nodes by name. Sorting them once here lets each of those sorts finish in linear time.
+    // A status sorts its nodes by name. Sorting them once here makes those sorts faster.
     for (const nodeName of [...byName.keys()].sort()) {
       const agent = byName.get(nodeName);
       if (agent?.isHealthy() === true) healthy.push({ nodeName, agent });

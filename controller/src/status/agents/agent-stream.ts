@@ -2,9 +2,9 @@
 // policies there, and entries of the agent's two logs: violations, and observations of learned programs. An entry is
 // pending until a status has stored it or the controller has discarded it, and is then acknowledged to the agent.
 //
-// The agent may send only as many reports with entries as the controller has allowed, which is called its credit. Only
-// a workload's first few new violations need no credit. While too many entries are pending, the agent gets no new
-// credit. If it keeps sending anyway, reading is paused.
+// The agent may send only as many reports with entries as the controller has allowed, which is called its credit. A
+// workload's first few new violations need no credit, and neither do the violations before them in the log. While too
+// many entries are pending, the agent gets no new credit. If it keeps sending anyway, reading is paused.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -62,9 +62,9 @@ export interface AgentStreamOptions {
    */
   readonly onCreditDue: () => void;
   /**
-   * Called when the agent has reported a change. `all` means that the state of the node itself has changed, which can
-   * affect every policy. `policies` means that only some policies have changed, and `reports.takeChanged()` returns
-   * them.
+   * Called when the agent has reported a change, or when contact with the agent is lost or restored. `all` means that
+   * any policy can be affected, for example because the state of the node has changed. `policies` means that only some
+   * policies have changed, and `reports.takeChanged()` returns them.
    */
   readonly onChange: (what: 'policies' | 'all') => void;
   /** Stores the state that the agent reports for each policy. */

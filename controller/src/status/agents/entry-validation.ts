@@ -1,6 +1,6 @@
-// Validates the violations and learned programs that an agent reports, so that a compromised node cannot report on the
-// pods of other nodes. If a pod may be too new for the controller's cache, the result is `undecided`, and the report is
-// validated again later.
+// Validates the violations and learned programs that an agent reports, to limit what a compromised node can report
+// about the pods of other nodes. If a pod may be too new for the controller's cache, the result is `undecided`, and the
+// report is validated again later.
 
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { later } from '@runtime-enforcer/api/schema/timestamp';

@@ -132,7 +132,7 @@ interface SourceQueue<T> extends EntrySource {
    */
   rank: number;
   /**
-   * Whether some of these reports were sent in a status update that is not known to have succeeded. The status may
+   * Whether some of these reports were selected for a status update that is not known to have succeeded. The status may
    * already include them, for example if only the API server's response was lost.
    */
   isUnconfirmed: boolean;

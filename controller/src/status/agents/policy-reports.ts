@@ -27,8 +27,8 @@ export const MAX_POLICIES_OF_AGENT = 50_000;
  */
 const HISTORY = 4_096;
 /**
- * The time after which a policy change is forgotten. If an agent has still not loaded such a change, the controller no
- * longer recognizes the agent's hash over all policies, and the agent must list its policies one by one.
+ * The time after which a policy change is forgotten. If an agent has still not loaded such a change, the controller may
+ * no longer recognize the agent's hash over all policies. The agent must then list its policies one by one.
  */
 const HISTORY_MS = 3_600_000;
 
@@ -188,8 +188,8 @@ class ReportHistory implements PolicyReports {
     if (resync) {
       node.listed = new Set();
       // An agent that reports revisions loads only the policies that its pods need, and `basis = 'listed'` records
-      // that. Changing `basis` is safe here, because nothing reads the node's state until its first list of policies is
-      // complete.
+      // that. Changing `basis` is safe here, because no status uses the node's state until its first list of policies
+      // is complete.
       if (!node.isComplete && policies.values().some(({ revision }) => revision !== undefined))
         node.basis = 'listed';
       // A node's state is stored as its differences from one position in the history of policy changes. A full list

@@ -57,7 +57,7 @@ interface PolicyUse {
 /**
  * Returns the state of a policy on the nodes that have an agent or run pods of the policy. A `Ready` node whose agent
  * reports no problem is only counted, in `readyNodes`. A node that cannot have an agent is in `excluded`, and a `Ready`
- * node with degraded checks is also in `weaknesses`.
+ * node with degraded checks is also in `weaknesses`. Nodes that are joining or leaving the cluster can be left out.
  */
 export function stateOnNodes(
   context: StatusContext,

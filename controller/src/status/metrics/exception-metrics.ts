@@ -114,8 +114,8 @@ function* writtenGroups(
 }
 
 /**
- * Yields the exceptions that have an end time. An exception for all namespaces is yielded once for its cluster policy,
- * instead of once for the copy in each namespace.
+ * Yields the exceptions that are in force and have an end time. An exception for all namespaces is yielded once for its
+ * cluster policy, instead of once for the copy in each namespace.
  */
 function* endingGroups(
   { policies, clusterPolicies }: ExceptionSources,

@@ -2,7 +2,7 @@
 //
 // A protection of a workload is either one policy that denies programs in all of its pods, or the state `protected` of
 // the workload as a whole. For example, a Deployment that loses its policy label can keep the state `protected` through
-// the cluster policy, but it loses the protection of its own policy.
+// the cluster policy, but it loses the protection of its own policy. Pods that are exempt or not confirmed are ignored.
 //
 // Prometheus gets a series for each protection and compares it with earlier samples, which also works across a restart
 // of the controller. The number of these series is limited. To cover the remaining workloads, the controller also

@@ -153,7 +153,10 @@ class ViolationReader {
     return { series: selection.series, omitted: [...omitted, ...selection.omitted.map(toOmission)] };
   }
 
-  /** Returns the violations in a policy's status, or undefined if none of them is recent enough for an alert. */
+  /**
+   * Returns the violations in a policy's status, or undefined if no active, acknowledged or dropped violation is recent
+   * enough for an alert.
+   */
   #violationsOf(
     known: KnownPolicy,
     nowMs: number,

@@ -87,7 +87,7 @@ export class ViolationSeries {
   #previous = new Map<string, Series>();
   /**
    * The Prometheus series that were first exported within the last hour, including those whose alert has ended. They
-   * count against the limit on new series per hour. A newer alert of equal importance does not displace any of them.
+   * count against the limit on new series per hour.
    */
   readonly #reservations = new Map<string, Reservation>();
 

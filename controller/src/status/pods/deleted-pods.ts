@@ -51,8 +51,9 @@ export class DeletedPods<Pod extends { readonly nodeName: string }> {
   }
 
   /**
-   * Forgets the deleted pods about which no more reports are expected. A pod is kept until its node's agent has had
-   * `LATE_REPORT_MS` to report the pod's last execs, and the controller has validated all reports from that time.
+   * Forgets the deleted pods about which no more reports are expected. This method keeps a pod until its node's agent
+   * has had `LATE_REPORT_MS` to report the pod's last execs, and the controller has validated all reports from that
+   * time.
    */
   expire({ oldestPendingMs, isUnread }: OutstandingReports): void {
     const nowMs = performance.now();

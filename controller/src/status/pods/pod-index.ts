@@ -1,6 +1,6 @@
 // A cache of all scheduled pods of the cluster. To save memory it keeps only what statuses need, such as the node,
-// policy, workload and images of each pod. Deleted pods and their owners are remembered until the agents' last reports
-// about them have arrived.
+// policy, workload and images of each pod. Deleted pods and their owners are remembered for a while, because agents may
+// still report on them.
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
@@ -65,8 +65,8 @@ export interface IndexedPod {
   /** The image of each container, as it is written in the pod's spec. */
   readonly images: readonly (readonly [container: string, image: string])[];
   /**
-   * The pod's owner reference and labels. They are kept only if the pod's ReplicaSet or Job must be read to find the
-   * workload, as for a pod of a CronJob.
+   * The pod's owner reference, and the labels that identify its workload. They are kept only if the pod's ReplicaSet or
+   * Job must be read to find the workload, as for a pod of a CronJob.
    */
   readonly owned: OwnedPod | undefined;
   /** The pod's creation time, in milliseconds since 1970. */
@@ -116,8 +116,8 @@ export interface PodIndex extends Pick<Reflector, 'quietMs'> {
   /** Returns the nodes that have had a pod within the last day, or undefined if this cache is not yet a day old. */
   recentNodes(): RecentNodes | undefined;
   /**
-   * Forgets the deleted pods about which the agents can send no more reports, and the ReplicaSets and Jobs that owned
-   * only those pods. It is slow, because it goes through all pods.
+   * Forgets the deleted pods about which no more reports are expected, and the ReplicaSets and Jobs that owned only
+   * those pods. It is slow, because it goes through all pods.
    */
   expire(reports: OutstandingReports): void;
 }

@@ -1,13 +1,13 @@
 // The status of a policy is normally written at most once per update interval. This file writes it earlier for changes
 // that a user is waiting to see. There are two kinds of such early writes.
 //
-// A "requested" write is made for a new violation, for example. write-budget.ts limits these writes, so that one
-// workload with a burst of violations cannot use up the whole budget of its namespace or of the cluster.
+// A "requested" write is made for a new violation, for example. write-budget.ts limits these writes for each workload
+// of a policy, for each namespace and for the cluster.
 //
 // A "reserved" write follows a change of the spec, because the plugin's commands wait until the status confirms their
-// change. It is made when all ready agents have loaded the change. If only exceptions have changed, one more write is
-// made while the agents are still loading, which shows that the other workloads stay confirmed. Violations can neither
-// reserve these writes nor use them up.
+// change. It is made when each ready agent has loaded the change or failed to load it. If only exceptions have changed,
+// one more write is made while the agents are still loading, which shows that the other workloads stay confirmed.
+// Violations can neither reserve these writes nor use them up.
 
 import {
   executableKey,
@@ -94,9 +94,9 @@ export class EarlyWrites {
 
   /**
    * Asks to write a policy's status soon, instead of at the end of its update interval. Such writes are rate-limited.
-   * If the limit is reached, the status is written at the usual time.
-   * @param workload the workload whose violation causes the request. Each workload has its own limit. All requests
-   *   without a workload share one limit per policy.
+   * If the limit is reached, the status is normally written at the usual time.
+   * @param workload the workload whose violation causes the request. Each workload has its own limit per policy. All
+   *   requests without a workload share one limit per policy.
    * @returns true if this request has scheduled a write. If a write was already scheduled, the result says whether the
    * workload is still below its limit.
    */
@@ -117,7 +117,7 @@ export class EarlyWrites {
   /**
    * Handles the repeat of a violation that the policy's status does not list, usually because a user has acknowledged
    * it. Such a repeat normally waits for the next regular update of the status. Only the first repeat after an edit of
-   * the spec is written early, so that the user sees the effect of the edit.
+   * the spec asks for an early write, so that the user sees the effect of the edit.
    */
   requestForRepeat(policy: string, workload: string): void {
     const reserved = this.#reservations.get(policy);

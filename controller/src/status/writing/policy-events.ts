@@ -27,7 +27,7 @@ interface EventParts {
 
 /**
  * Records Events on a policy for what one write changed in its status, at most one Event for each reason. The Event for
- * a new violation is also recorded on the pod.
+ * a new violation is also recorded on the pod, if the pod still exists.
  */
 export function recordPolicyEvents(
   { events, pods }: EventParts,

@@ -149,9 +149,9 @@ export class PolicyReconciler {
     { namespace, policy, nodeName }: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>,
     phase: 'starting' | 'running' | 'stopped',
   ): void {
-    // If the pod's node has a ready agent, the pod affects only the count of pods in the status, which `podCountQueue`
-    // updates at a limited rate. Otherwise the whole status is reconciled, because this pod may decide whether the
-    // status lists its node as lacking an agent.
+    // If the pod's node has a ready agent, the pod affects only `status.pods` and `status.podNodes`, which
+    // `podCountQueue` updates at a limited rate. Otherwise the whole status is reconciled, because this pod may decide
+    // whether the status lists its node as lacking an agent.
     const hasAgent = this.#context.fleet.nodes().byName.get(nodeName)?.isReady() === true;
     for (const key of [...this.cache.implicitKeys(namespace), policy]) {
       const known = this.cache.store.get(key);
@@ -256,8 +256,8 @@ export class PolicyReconciler {
 
   /**
    * Returns whether a node has no agent and the policy's status does not list the node yet. Users who may not list the
-   * agents' pods can learn only from the status that their pods on that node are unprotected. The result is false if
-   * the status already has more nodes that cannot have an agent than it can list.
+   * agents' pods rely on the status to learn that their pods on that node are unprotected. The result is false if the
+   * status already has more nodes that cannot have an agent than it can list.
    */
   #lacksNode({ object }: KnownPolicy, nodeName: string): boolean {
     if (this.#context.fleet.nodes().byName.has(nodeName)) return false;

@@ -1,5 +1,5 @@
-// Keeps one `Report` object of the OpenReports API for each workload, which tools such as Policy Reporter display. All
-// reports of a namespace are reconciled together.
+// Keeps one `Report` object of the OpenReports API for each workload that has pods or active violations, except for
+// exempt pods. Tools such as Policy Reporter display them. All reports of a namespace are reconciled together.
 
 import { isDeepStrictEqual } from 'node:util';
 import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';

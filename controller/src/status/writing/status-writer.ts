@@ -1,5 +1,6 @@
 // Watches either the policies or the proposals, and writes their statuses. The violations or learned programs that
-// agents have reported for an object are called entries here. They stay in memory until they are written to its status.
+// agents have reported for an object are called entries here. They stay in memory until they are written to its status
+// or discarded.
 //
 // Each object is normally reconciled at most once per update interval. One write takes the entries of one node after
 // another until it has at least 2,000, and begins with the nodes whose violations should be shown early. If entries are
@@ -113,8 +114,8 @@ export interface StatusWriter<Cached, Value> {
 
 interface StatusWriterOptions<Cached, Value> {
   /**
-   * The kind of object whose statuses are written. A policy is reconciled whenever it changes. A proposal is reconciled
-   * only if learned programs are waiting to be written to its status, or if `isIncomplete` returns true.
+   * The kind of object whose statuses are written. A policy is reconciled even if no violations are waiting. A proposal
+   * is reconciled only if learned programs are waiting to be written to its status, or if `isIncomplete` returns true.
    */
   readonly kind: 'policy' | 'proposal';
   readonly resource: Resource;
@@ -151,8 +152,8 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
   let roundStartMs: number | undefined;
   /**
    * One status write takes only a limited number of reports, so an object can need several writes in a row. This map
-   * has the time at which each such series of writes began. The series continues until all reports from before that
-   * time are written. Newer reports wait for the next update interval.
+   * has the time at which each such series of writes began. The series continues while each write is full and reports
+   * from before that time are left. Newer reports wait for the next update interval.
    */
   const dueUntilMs = new Map<string, number>();
   /**
@@ -162,8 +163,8 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
   const fullWrites = new Set<string>();
   let lastTurn = Promise.resolve();
   /**
-   * Resolves in a later iteration of the event loop than the previous call did. Each reconcile awaits this first, so a
-   * webhook request waits for at most one reconcile, even if many are due.
+   * Resolves in a later iteration of the event loop than the previous call did. Each reconcile awaits this first, so
+   * that webhook requests are answered between the starts of reconciles, even if many are due.
    */
   const takeTurn = (): Promise<void> => (lastTurn = lastTurn.then(() => nextTurn()));
 

@@ -1,6 +1,6 @@
 // Limits how often statuses are written ahead of their regular update interval. Any tenant can cause such writes by
 // causing violations, so each workload, each namespace and the whole cluster have a budget of writes. The cluster also
-// keeps a reserve for namespaces that have caused few writes, so that noisy namespaces cannot delay the violations of
+// keeps a reserve for namespaces that have caused few writes, so that a noisy namespace cannot take all writes from the
 // quiet ones.
 
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
@@ -9,7 +9,8 @@ import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 
 /**
  * A new violation is normally written to the policy's status at once, ahead of the regular update interval. One
- * workload may cause this many such writes. Its count is reset when it has asked for none during a whole interval.
+ * workload may cause this many such writes for each of its policies. Its count is reset when it has asked for none
+ * during a whole interval.
  */
 export const MAX_EARLY_WRITES = 25;
 const MAX_NAMESPACE_WRITES = 50;
@@ -33,8 +34,8 @@ const MAX_USAGES = 10_000;
 
 /**
  * How often one workload or namespace has asked for a status to be written ahead of the regular update interval. The
- * count is reset only after a whole interval without a request, so a continuous burst of violations never gets a new
- * budget.
+ * count is reset after a whole interval without a request, so continuous requests get no new budget, unless
+ * `MAX_USAGES` is exceeded.
  */
 interface Usage {
   writes: number;
