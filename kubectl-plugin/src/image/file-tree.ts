@@ -11,7 +11,7 @@ export interface RegularFile {
   readonly kind: 'file';
   readonly format: FileFormat;
   readonly hasExecuteBit: boolean;
-  /** Returns the text of the file. It is present only for files that may be scripts or configuration. */
+  /** Returns the text of the file. It is present only for files that may be scripts, source code or configuration. */
   readonly readText?: () => string;
   /** Set if the file is a Java archive that bundles a native library for Linux. */
   readonly hasNativeCode?: true;
@@ -31,9 +31,12 @@ export interface Directory {
 export type FileNode = RegularFile | Directory | { readonly kind: 'symlink'; readonly target: string };
 
 export interface Resolved {
-  /** The absolute path with all symbolic links resolved, which is the path that the kernel checks. */
+  /**
+   * The absolute path with its symbolic links resolved, which is the path that the kernel checks. If there are too many
+   * links, as in a loop, this is the requested path unchanged.
+   */
   readonly path: string;
-  /** The file or directory at that path, or undefined if nothing exists there. */
+  /** The file or directory at that path. It is undefined if nothing exists there, or if there are too many links. */
   readonly node: RegularFile | Directory | undefined;
 }
 

@@ -133,7 +133,8 @@ class LimitError extends PluginError {}
 
 /**
  * Builds the file tree of one layer from its tar archive. Container runtimes unpack each layer into an empty directory,
- * so a path in the archive follows only the symbolic links of the same layer.
+ * so a path in the archive follows only the symbolic links of the same layer. The target of a hard link is an
+ * exception, and is also looked up in `lower`.
  */
 async function readLayerTree(
   tar: Bytes,

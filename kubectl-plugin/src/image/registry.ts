@@ -209,8 +209,8 @@ function startOf({ statusCode, headers }: RegistryResponse, requested: number): 
 
 /**
  * Returns the `Authorization` header that answers the `WWW-Authenticate` headers from `url`. For a bearer challenge, it
- * first requests a token from the registry's token service. Without a bearer challenge, it returns undefined if the
- * account has no credentials.
+ * first requests a token from the registry's token service. For a basic challenge or no challenge, it returns undefined
+ * if the account has no credentials. If only other schemes are offered, it throws a PluginError.
  */
 export async function authorize(
   transport: RegistryTransport,

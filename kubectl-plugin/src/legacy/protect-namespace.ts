@@ -153,8 +153,8 @@ function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | unde
 }
 
 /**
- * Warns about workloads whose own policy is weaker than the policy from `protect-namespace`. That policy applies only
- * to pods without a policy label, so it does not make these workloads any stricter.
+ * Warns about workloads whose own policy is weaker than the policy from `protect-namespace`. The latter does not apply
+ * to a container that the workload's own policy restricts, so it does not make such a container any stricter.
  */
 function weakerWorkloads(target: PreviewTarget): readonly string[] {
   return listPreviewed(target).flatMap(({ title, workload, pods, policies }) => {

@@ -10,7 +10,7 @@ const MIN_SHORTENED = 20;
 export interface Column<Row> {
   readonly title: string;
   readonly cell: (row: Row) => string;
-  /** If this is set, the column is shown only with `-o wide`. */
+  /** If this is set, a table shows the column only with `-o wide`. The setting has no effect on `-o csv`. */
   readonly wide?: boolean;
   /**
    * What happens to the column if the table is too wide for the terminal:
@@ -81,7 +81,7 @@ function fillColumn<Row>(column: Column<Row>, rows: readonly Row[], leastWidth: 
 /**
  * Chooses the columns to take out of a table that is wider than `width`, even after its cells are shortened. The cells
  * of these columns are printed below their rows instead. Columns that set `overflow` and cannot be shortened are taken
- * first, starting with the widest. Further columns are then taken from the right, until the table fits.
+ * first, starting with the widest. Further columns, except the first, are then taken from the right until the rest fit.
  */
 function chooseBelow<Row>(columns: readonly FilledColumn<Row>[], width: number): FilledColumn<Row>[] {
   const movable = columns.filter((column) => column.overflow !== undefined && !mayShorten(column));

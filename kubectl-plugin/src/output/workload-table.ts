@@ -1,5 +1,5 @@
-// This file fits the table of `workloads` to a terminal, with at most two lines for each workload. The first line has
-// as many columns as fit. The second line has the next step, and further columns if there is room for them.
+// This file fits the table of `workloads` to a terminal. The main table has at most two lines for each workload. The
+// first line has as many columns as fit. The second line has the next step, and further columns if there is room.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { widthOf } from '../base/screen.ts';
 import { type Column, formatTable, widthOfTable } from './table.ts';

@@ -14,7 +14,7 @@ import type { CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { withGitWarnings } from '../cluster/git-managers.ts';
 import { type Batch, type Plan, type PlanStep, type Wait, SKIPPED } from './plan.ts';
 
-/** How long a command waits for its change before it prints progress. Most changes finish sooner, and need none. */
+/** How long a command waits for its change before it prints progress. */
 const QUIET_MS = 2_000;
 
 /**

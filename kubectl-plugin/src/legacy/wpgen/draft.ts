@@ -19,7 +19,7 @@ interface Wanted extends Pick<Draft, 'name' | 'namespace'> {
   readonly isLabelled: boolean;
 }
 
-/** Runs `wpgen image IMAGE`, which prints a policy that allows every program and script of an image. */
+/** Runs `wpgen image IMAGE`, which prints a policy that allows the image's programs and scripts with an execute bit. */
 export async function draftImage(
   terminal: Terminal,
   image: string,
@@ -36,8 +36,8 @@ export async function draftImage(
 }
 
 /**
- * Runs `wpgen workload FILE`, which prints one policy for each workload in the file. Each policy allows every
- * executable in the workload's images.
+ * Runs `wpgen workload FILE`, which prints one policy for each workload in the file. Each policy allows the programs
+ * and scripts with an execute bit in the workload's images.
  */
 export async function draftWorkloads(
   terminal: Terminal,

@@ -48,7 +48,8 @@ export async function findInitFilesObstacle(client: ApiClient): Promise<InitFile
 
 /**
  * Returns the names of the settings under `executables` that the installed CRD knows, or undefined if that is unknown.
- * It reads the OpenAPI document, because every user may read that, unlike the CRD. A proxy may block the document.
+ * It reads the OpenAPI document, because by default every authenticated user may read that, unlike the CRD. A proxy may
+ * block the document.
  */
 async function readServedSettings(client: ApiClient): Promise<readonly string[] | undefined> {
   let document: unknown;

@@ -127,8 +127,8 @@ function createPolicy(
 
 /**
  * Returns the policy as the default policy of its namespace, with the paths and patterns of `plan` added. These allow
- * the scripts on volumes. A path or pattern that an earlier run of the command added is never added again, because the
- * user may have removed it. The policy's mode changes only if `mode` is given.
+ * the scripts on volumes. A path or pattern that is listed in {@link DERIVED_ANNOTATION} is not added again, because
+ * the user may have removed it. The policy's mode changes only if `mode` is given.
  */
 export function withVolumePlan(
   policy: KubeObject,

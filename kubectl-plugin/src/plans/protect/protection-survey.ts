@@ -47,8 +47,9 @@ export interface Survey {
   readonly monitored: ReadonlySet<string>;
   readonly judged: readonly PreviewedWorkload[];
   /**
-   * The workloads that the command puts into protect mode although the rules have never run in monitor mode for them.
-   * The field is undefined if that happens in no namespace.
+   * The workloads that the command puts into protect mode although no existing policy has tested the new rules in
+   * monitor mode. The field is undefined if that happens in no namespace. If the command replaces another cluster
+   * policy, the workloads of that policy can be in `judged` instead.
    */
   readonly untried: readonly PreviewedWorkload[] | undefined;
   /** The workloads that stay in monitor mode because they are not ready. Undefined without `--ready-after`. */
@@ -163,8 +164,8 @@ function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): voi
 
 /**
  * Returns the existing policy whose violations show what the new policy will deny. Depending on `evidence`, that is the
- * policy of the same name, or the trial's copy in the namespace. Returns undefined if the new rules have never run in
- * monitor mode.
+ * policy of the same name, or the trial's copy in the namespace. Returns undefined if that policy does not exist, or if
+ * `evidence` is `none`.
  */
 function findWitness({ policy, policies }: PreviewTarget, evidence: Evidence): WorkloadPolicy | undefined {
   if (evidence === 'none') return undefined;

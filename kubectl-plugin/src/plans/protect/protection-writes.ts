@@ -28,9 +28,12 @@ export const NOTHING_DENIED = 'Monitor mode denies nothing yet: it only reports 
 export interface Protection extends ClusterRequest {
   /** Set by `--allow-learned`: adds exceptions for the applications that were seen to start a shell, without asking. */
   readonly allowsLearned?: boolean;
-  /** Set by `--convert`: turns the default policies of namespaces into policies for all pods, without asking. */
+  /**
+   * Set by `--convert`: turns the default policies of namespaces into policies for all pods, without asking. A
+   * namespace is skipped if it already has a policy for all pods, or if its default policy lacks `imageFiles: All`.
+   */
   readonly converts: boolean;
-  /** Set by `--ready-after`: protects only the workloads that are ready and have been monitored for this long. */
+  /** Set by `--ready-after`: the time for which a workload must have been monitored before it counts as ready. */
   readonly readyAfter?: ReadyAfter | undefined;
   /** If set, the command prints the policies with this function instead of its usual report, and does not wait. */
   readonly show?: ((objects: readonly KubeObject[]) => void) | undefined;
@@ -100,7 +103,10 @@ export interface ProtectionDraft {
   /** The lines of the preview that do not depend on the user's answers. */
   readonly notes?: readonly Note[];
   readonly namespaces: readonly NamespaceState[];
-  /** The policies that will deny shells to applications. It is undefined if the command adds no such rule. */
+  /**
+   * The policies that will deny shells to applications. It is undefined unless the user has given `--restrict`, or the
+   * command adopts a trial that has `shells: Deny`.
+   */
   readonly shellTargets: readonly PreviewTarget[] | undefined;
   readonly initFilesObstacle: InitFilesObstacle;
   readonly toWrites: (answers: Answers) => readonly PolicyWrite[];

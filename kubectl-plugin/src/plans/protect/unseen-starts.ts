@@ -52,7 +52,7 @@ export function previewRestarts(workloads: readonly CheckedWorkload[]): readonly
 /**
  * Warns of the workloads that write to a persistent volume, but have not started with an empty volume under the present
  * rules. Such a start may need other programs. A workload gets no warning if one of its pods has only claims that were
- * created after the rules took effect.
+ * created after the rules took effect and have no data source.
  */
 export async function previewFirstStarts(
   client: ApiClient,

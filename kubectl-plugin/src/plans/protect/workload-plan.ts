@@ -50,9 +50,7 @@ import { clusterNowMs } from '../../base/cluster-clock.ts';
 
 export const DEFAULT_PARALLEL = 5;
 export const RESULTS = { monitor: 'monitored', protect: 'in protect mode' } as const;
-/**
- * How many policies change their mode at the same time. No pod is replaced, so only the API server's load limits it.
- */
+/** How many policies are changed at the same time. Such a change replaces no pod, so `--parallel` does not apply. */
 const PARALLEL_MODE_CHANGES = 10;
 const NEVER_RAN = 'no pod has run under the policy yet';
 
@@ -319,8 +317,8 @@ async function roll(connection: Connection, entry: Entry, rollout: Rollout): Pro
     await changeTemplate(connection.client, resource, current, wanted);
   }
   const result: PlanStep[] = steps.map((step) => ({ ...step, isRequired: true }));
-  // Wait until the nodes have loaded the policy before binding. A node refuses to start the containers of a policy that
-  // it cannot load.
+  // Wait until the nodes have loaded the policy before binding. By default, a node refuses to start a container whose
+  // pod names a policy that the node cannot load.
   if (has(entry, 'bind')) result.push(...awaitNodes(connection, entry));
   // A dry run creates no policy, so it normally skips the patch that binds the workload to the new policy
   // (`isDependent`). If the workload is deployed from git, the dry run still sends the patch, because doing so prints

@@ -1,5 +1,5 @@
-// Decides the next step that gives a workload its own allow-list, or takes it away. The decision depends only on the
-// objects in the cluster, so an interrupted command continues where it stopped when it is run again.
+// Decides the next step that gives a workload its own allow-list, or takes it away. The progress so far is read from
+// the objects in the cluster, so an interrupted command continues where it stopped when it is run again.
 import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
 import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
 import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
@@ -73,7 +73,8 @@ export function isSelected({ object }: WorkloadDetails, selector: LabelSelector 
 
 /**
  * Decides what `protect --mode MODE` does next with a workload, such as promoting its proposal or binding it. A
- * workload is switched to protect mode only if it already runs under its own policy in monitor mode.
+ * workload is switched to protect mode only if it is already bound to its own policy in monitor mode. It does not need
+ * to have run a pod under that policy.
  */
 export function findStep(
   workload: WorkloadDetails,
@@ -255,8 +256,8 @@ function findMonitorStep(workload: WorkloadDetails, options: StepOptions): Workl
     return manual(reason, isMissing ? findCauseCommand(workload) : []);
   }
   // `own` is the policy to which the workload is bound. If the pod template has no policy label, only the running pods
-  // name that policy. Either the policy has `autoBind`, which labels new pods automatically, or the workload was just
-  // unbound and those pods are about to be replaced.
+  // name that policy. Usually the policy then has `autoBind`, which labels new pods automatically, or the workload was
+  // unbound and those pods have not been replaced yet.
   const isBeingUnbound = object !== undefined && label === undefined && own === intended;
   if (own !== undefined && (!isBeingUnbound || own.spec.binding.autoBind))
     return findRolloutStep(workload, own);

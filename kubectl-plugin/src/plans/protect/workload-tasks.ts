@@ -238,7 +238,7 @@ function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
   if (listPrinted(step.options, 'preview').length > 0)
     return [...signs, ...adviseOnNeed([step], 'preview', listAllowCommands([step], 'preview'))];
   if (finding.source === 'learning') {
-    // Only learning has seen this file. `explain` takes the recorded facts about a file from violations, so suggest
+    // This finding comes from learning. `explain` takes the recorded facts about a file from violations, so suggest
     // `proposal review`, which shows what was learned.
     const text =
       'No rule can be suggested yet, because the program was only seen during learning. Let the workload start the program in monitor mode, and then run "protect" with --dry-run again to get a suggested rule. To see what was learned:';

@@ -51,6 +51,7 @@ interface GrantRequest {
 
 /**
  * Returns a plan to add exceptions to a cluster policy that allow each workload the shell commands recorded for it.
+ * Some shell commands are left out, for example those that look like an attack or seem to contain a token.
  * @throws PluginError if the cluster policy is missing or cannot be read, or if the exceptions exceed its limits
  */
 export async function planBulkAllow(
