@@ -184,8 +184,8 @@ function withDenials(
 
 /**
  * Returns the violations of one policy that match the user's filters. If the policy's status cannot be parsed, it
- * prints an error and returns undefined. The spec is not parsed, so the violations are listed even if a newer release
- * wrote a spec field that this plugin does not know.
+ * passes an error message to `note` and returns undefined. The spec is not parsed, so the violations are listed even if
+ * a newer release wrote a spec field that this plugin does not know.
  */
 function rowsOf(
   object: KubeObject,

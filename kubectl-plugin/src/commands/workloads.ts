@@ -92,7 +92,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   if (format === undefined) terminal.write(formatCsv(rows, CSV_COLUMNS, { headers }));
   else {
     // Show the column OWN ALLOW-LIST only if a namespace-wide policy or a cluster policy applies to some workload.
-    // Otherwise that column would only repeat the column STATE.
+    // Otherwise that column would mostly repeat the column STATE.
     const hasSharedPolicy = rows.some(({ policies }) => policies.some(({ role }) => role !== 'named'));
     const columns = WORKLOAD_COLUMNS.slice(namespace === undefined ? 0 : 1).filter(
       ({ title }) => hasSharedPolicy || title !== 'OWN ALLOW-LIST',

@@ -20,7 +20,10 @@ import { checkRefusedAgents, missingDriverCause } from './platform-checks.ts';
 import { hasWorkingAgent, isInRollout, isJoining, isLeaving, servedNodes } from './progress.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
-/** Checks that every node has a ready agent, except during a rollout and while the node joins or leaves. */
+/**
+ * Reports nodes that should have a ready agent but have none. The check makes allowances for a rollout of the agent,
+ * and for nodes that are joining or leaving.
+ */
 export function checkAgents(facts: ClusterFacts): readonly Finding[] {
   const { agents, nodes, agentMetrics } = facts;
   if (!agents.ok) return [];

@@ -9,7 +9,7 @@ import { shellWord } from '../output/shell-word.ts';
 import { type Cause, type ClusterFacts, itemsOf } from './facts.ts';
 import { helmPrefix, kubectlPrefix } from '../base/programs.ts';
 
-/** The annotations that Helm sets on every object of a release. */
+/** The annotations in which Helm records the release that an object belongs to. */
 const RELEASE_NAME = 'meta.helm.sh/release-name';
 const RELEASE_NAMESPACE = 'meta.helm.sh/release-namespace';
 

@@ -32,8 +32,8 @@ const INSTALLATION_CHECKS = [
 ];
 
 /**
- * The kinds of objects that RBAC may forbid the user to list, as keys of `ClusterFacts`. `doctor` warns if it cannot
- * read one of these kinds.
+ * The keys of `ClusterFacts` for which `doctor` warns if it cannot read the objects, for example because RBAC forbids
+ * the user to list them.
  */
 const RESTRICTED_FACTS = [
   'customResources',
@@ -64,8 +64,8 @@ function reportNotInstalled(): Finding {
 const RANK: Readonly<Record<Severity, number>> = { error: 0, warning: 1, note: 2 };
 
 /**
- * Runs all checks of `doctor` and returns the problems found, the most severe first. The result includes a warning if
- * some objects could not be read.
+ * Runs the checks of a plain `doctor` command and returns the problems found, the most severe first. The result
+ * includes a warning if objects in {@link RESTRICTED_FACTS} could not be read.
  * @param namespace the user's namespace. A user who may not read the whole cluster is told to check this namespace.
  */
 export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly Finding[] {

@@ -27,7 +27,7 @@ import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 type Policy = ClusterWorkloadPolicy | WorkloadPolicy;
 
-/** The kinds of workloads that have no pod most of the time, so an exception for them is never reported as unused. */
+/** The kinds of workloads that often have no running pod, so an exception for them is never reported as unused. */
 const INTERMITTENT_KINDS: readonly (string | undefined)[] = ['CronJob', 'Job'];
 
 /**
@@ -106,7 +106,7 @@ function describeOpening(
 
 /**
  * Warns about an exception that ends soon. There is no warning if the end changes no rule. There is also none for
- * temporary monitor mode, or for an exception that was added for a day or less, because those are expected to end.
+ * temporary monitor mode, or for an exception that is known to last a day or less, because those are expected to end.
  */
 function checkEnd(policy: Policy, exception: ListedException, grants: Authorships, nowMs: number): Finding[] {
   const { until, reason, namespace } = exception;

@@ -88,7 +88,8 @@ export interface KnownWorkload {
 
 /**
  * The severity of a finding. `error` means that something does not work, such as enforcement or learning. `warning`
- * means that something is at risk or could not be checked, and `note` is only information.
+ * means that something is at risk, and `note` is information. A check that could not be carried out can be reported
+ * with any of these severities.
  */
 export type Severity = 'error' | 'warning' | 'note';
 

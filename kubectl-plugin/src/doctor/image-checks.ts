@@ -38,7 +38,7 @@ export function describePullFailure({ image, message }: PullFailure): string {
     : `The image ${image} cannot be pulled (${message}).`;
 }
 
-/** Reports each image of the product's pods that cannot be pulled. */
+/** Reports the images that cannot be pulled for pending pods of Runtime Enforcer. */
 export function checkImages(facts: ClusterFacts): readonly Finding[] {
   const failures = itemsOf(facts.pendingPods).flatMap(findPullFailures);
   return groupsOf(failures, ({ image }) => image).map((group): Finding => {

@@ -64,8 +64,8 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
       .filter((each) => each.involvedObject.uid === uid)
       .toSorted((one, other) => compareText(one.lastTimestamp ?? '', other.lastTimestamp ?? ''))
       .at(-1);
-    // An Event that says that an agent pod could not be created remains for an hour after the problem is fixed. So
-    // ignore the Event if every node now has an up-to-date agent pod.
+    // An Event that says that an agent pod could not be created remains after the problem is fixed, by default for an
+    // hour. So ignore the Event if every node now has an up-to-date agent pod.
     const isComplete =
       hasAgents &&
       (numberOf(status?.updatedNumberScheduled) ?? 0) >= (numberOf(status?.desiredNumberScheduled) ?? 0);

@@ -1,5 +1,5 @@
-// This file distinguishes changes that are still in progress from faults, so that `doctor` reports a rollout or a new
-// node only when it takes too long.
+// This file distinguishes changes that are still in progress from faults, so that `doctor` does not report a rollout or
+// a new node that is progressing normally.
 import { isReady, nodeOf } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
 import { type ClusterFacts, controllerFlag, itemsOf } from './facts.ts';
@@ -77,8 +77,8 @@ export function isInRollout(agent: Pod, facts: ClusterFacts): boolean {
 }
 
 /**
- * Returns whether any agent is ready or is being replaced. If none is, an unready agent indicates a broken installation
- * rather than a rollout.
+ * Returns whether any agent is ready or is being deleted. If none is, `doctor` treats an unready agent as a broken
+ * installation rather than as a rollout.
  */
 export function hasWorkingAgent({ agents }: ClusterFacts): boolean {
   return itemsOf(agents).some((agent) => isReady(agent) || agent.metadata.deletionTimestamp !== undefined);

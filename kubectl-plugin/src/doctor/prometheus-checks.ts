@@ -30,7 +30,7 @@ const SELECTED_KINDS: readonly SelectedKind[] = [
     serverKinds: ['Prometheus', 'ThanosRuler'],
   },
 ];
-/** Matches the labels that the chart sets itself, and that chart values cannot change. */
+/** Matches the labels that the chart sets itself, and that the values `monitoring.*.labels` cannot override. */
 const CHART_LABEL = /^(helm\.sh\/chart|app\.kubernetes\.io\/(name|instance|version|managed-by|part-of))$/;
 
 /** The label by which OpenShift's own Prometheus selects namespaces. Red Hat reserves it for the platform. */

@@ -30,7 +30,7 @@ export async function fetchStillMonitored(
 ): Promise<NamedReadiness[]> {
   if (!policies.some(hasUntilReady)) return [];
   const [{ namespaces, forbidden }, clusterPolicies] = await Promise.all([
-    // Warnings about policies that cannot be parsed are dropped here, because other checks report them.
+    // Messages about objects that cannot be parsed are dropped here. `checkReadable` reports unreadable policies.
     fetchWorkloadFacts(client, undefined, () => undefined),
     fetchClusterPolicies(client),
   ]);

@@ -137,8 +137,8 @@ function checkPolicies(facts: ClusterFacts): readonly Finding[] {
 
 /**
  * Returns the advice for a policy that no pod uses. If the policy's workload exists and names no other policy, the
- * advice is to bind the workload, or to recreate it if it is a Job. Deleting the policy is suggested only if the
- * workload does not exist.
+ * advice is to bind the workload, or to recreate it if it is a Job. Deleting the policy is suggested only if that
+ * workload is not found in `workloads`.
  */
 function adviseOnUnused(
   { metadata: { namespace, name }, spec }: WorkloadPolicy,

@@ -122,9 +122,9 @@ export function lacksInitFiles(version: string): boolean {
 }
 
 /**
- * Reports a policy with a temporary exception that sets `initFiles`, if the release `version` does not know that field.
- * After a rollback, that release would reject all temporary exceptions of the policy. The API server cannot drop the
- * unknown field, because temporary exceptions are stored in an annotation.
+ * Reports a policy with a temporary exception that sets `initFiles`, if the release `version` supports temporary
+ * exceptions but does not know that field. After a rollback, that release would reject all temporary exceptions of the
+ * policy. The API server cannot drop the unknown field, because temporary exceptions are stored in an annotation.
  */
 function findTemporaryInitFiles(policy: KubeObject, version: string): Finding | undefined {
   if (lacksTemporaryExceptions(version) || !lacksInitFiles(version)) return undefined;

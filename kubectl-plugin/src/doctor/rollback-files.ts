@@ -45,8 +45,9 @@ const RULE_PLACES = FIELD_VERSIONS.fields
 
 /**
  * Reports the files that release 0.5.0 would deny after a rollback: files that init containers left on a volume, and
- * memory files that are mapped as shared. A protected workload gets a warning if its init containers can write to an
- * `emptyDir` on disk, or if learning saw such a mapping. The policies that allow these files are listed in notes.
+ * memory files that are mapped as shared. A protected workload whose rules allow such files gets a warning if its init
+ * containers can write to an `emptyDir` on disk, or if learning saw such a mapping. The policies that allow these files
+ * are listed in notes.
  * @param objects all policies, cluster policies and proposals
  */
 export async function findDeniedFiles(

@@ -42,8 +42,8 @@ function isFailedByNodes(policy: WorkloadPolicy): boolean {
  */
 export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]): readonly Finding[] {
   const policies = itemsOf(facts.policies);
-  // Report the policies that a node could not load. Skip the copies of a cluster policy, because `checkClusterPolicies`
-  // reports all those copies together.
+  // Report the policies that a node could not load. Skip the copies of the cluster policies that could be listed,
+  // because `checkClusterPolicies` reports the copies of each cluster policy together.
   const managers = new Set<string | undefined>(
     itemsOf(facts.clusterPolicies).map(({ metadata }) => metadata.name),
   );
@@ -69,8 +69,8 @@ export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]
       ),
     );
   const controller = itemsOf(facts.controllers).find(isReady);
-  // If no controller is ready, the status of every policy is out of date, so skip the checks for outdated statuses.
-  // Another check reports the missing controller.
+  // If no controller is ready, the status of any policy may be out of date, so skip the checks for outdated statuses
+  // and for the nodes that the statuses list. Another check reports the missing controller.
   if (facts.controllers.ok && controller === undefined) return [...failed, ...unreadable];
   const stale = policies.filter(
     (each) => !isReported(each) && !statusErrorOf(each) && isOverdue(each, facts),

@@ -18,8 +18,8 @@ import { type Cause, type ClusterFacts, type Finding, itemsOf, type KnownWorkloa
 import { pluginPrefix } from '../base/programs.ts';
 
 /**
- * The end of the name of a ValidatingAdmissionPolicy that the chart installs only if `autoBind` is not available.
- * `doctor` looks for that object to find out whether `autoBind` can work in this cluster.
+ * The end of the name of a ValidatingAdmissionPolicy that the chart installs only if `autoBind` is unsupported or
+ * turned off. `doctor` looks for that object to find out whether `autoBind` can work in this cluster.
  */
 const NO_AUTO_BIND = '-no-auto-bind';
 

@@ -36,10 +36,11 @@ export interface DraftedConditions {
 /**
  * Decides which callers may start each program of a container. The programs are divided into two groups:
  * - The application stays on the ordinary allow-list.
- * - Programs that only scripts, probes and hooks need go into `allowedInScripts`. The application may not start them.
- * Every program that the entrypoint leads to counts as the application, except known helpers such as shells and
- * `mkdir`. That is the safe guess. Programs in `allowedInScripts` may start each other, so an application that was put
- * there by mistake could start them all.
+ * - Programs that only scripts, probes and hooks need go into `allowedInScripts`. The application may not start them,
+ *   except with a command that `allowedCommands` lists.
+ * Every program that the entrypoint leads to counts as the application, except scripts and known helpers such as shells
+ * and `mkdir`. That is the safe guess. Programs in `allowedInScripts` may start each other, so an application that was
+ * put there by mistake could start them all.
  * @param containers the containers that share one allow-list
  */
 export function draftConditions(containers: readonly Analysis[]): DraftedConditions {
@@ -52,8 +53,8 @@ export function draftConditions(containers: readonly Analysis[]): DraftedConditi
   const open = new Map(application.map((call) => [call.path, call]));
   const texts: Call[] = [];
   // `open` holds the programs that any caller may start, beginning with the application. Whatever those programs start
-  // must be allowed too. If the exact arguments of such an exec are known, allow only that command (`texts`). Otherwise
-  // add the started program to `open`, so that this loop also visits its execs.
+  // must be allowed too. If the exact arguments of such an exec are known and are valid in a policy, allow only that
+  // command (`texts`). Otherwise add the started program to `open`, so that this loop also visits its execs.
   for (const caller of open.keys()) {
     for (const call of byCaller.get(caller) ?? []) {
       if (call.isExact && findCommandProblem(call) === undefined) texts.push(call);

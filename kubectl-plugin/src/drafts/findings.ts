@@ -94,9 +94,9 @@ export function checkRules(warnings: Iterable<string>): readonly Finding[] {
 }
 
 /**
- * Returns a warning if a path in a policy leads through a symbolic link in one of the images. Such a path never
- * matches, because the kernel checks the link's target. For a pattern, only the directory before its first wildcard is
- * checked.
+ * Returns a warning if a path in a policy leads through a symbolic link in one of the images. In that image the path
+ * does not match, because the kernel checks the link's target. For a pattern, only the directory before its first
+ * wildcard is checked.
  */
 function judgeLink(entry: ListEntry, effect: string, views: readonly ContainerView[]): Verdict | undefined {
   const end = isPattern(entry) ? entry.lastIndexOf('/', entry.indexOf('*')) : entry.length;

@@ -174,9 +174,9 @@ function judgeCalls(
 
 /**
  * Returns the result "skipped" if a program is missing from the image, but the user has excused it with `--ignore`.
- * A program that is called without a path, such as `nvidia-smi`, could be in any directory of `PATH`. Ignoring one of
- * those directories excuses the program only if a policy also lists the program in that directory. Otherwise
- * `--ignore /usr/bin` would hide every mistyped name.
+ * A program that is called without a path, such as `nvidia-smi`, could be in any directory of `PATH`. If there are
+ * several such directories, ignoring one of them excuses the program only if a policy also lists the program in that
+ * directory. Otherwise `--ignore /usr/bin` would hide every mistyped name.
  */
 function judgeIgnored({ policies, ignored }: Subject, { paths = [] }: Gap): Verdict | undefined {
   const isListed = (path: string) => {

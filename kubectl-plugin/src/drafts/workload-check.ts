@@ -41,7 +41,7 @@ export interface CheckOptions {
 
 /**
  * Maps each allow-list of a policy to the containers that use that list. Each container is represented by the analysis
- * of its image, or by undefined if the image could not be read.
+ * of its image, or by undefined if the image could not be read or analyzed.
  */
 type Users = Map<ContainerRules, (Analysis | undefined)[]>;
 

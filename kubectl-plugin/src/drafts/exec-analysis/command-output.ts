@@ -49,8 +49,9 @@ export function predictOutput(
 }
 
 /**
- * Predicts which files `find ARGS` lists. Only a plain `-name` test is applied, so the result may have too many files.
- * Directories are never listed, and files that cannot be predicted are represented by {@link UNKNOWN}.
+ * Predicts which files `find ARGS` lists below its first starting directory. Only a plain `-name` test is applied, so
+ * the result may have too many files. Directories are never listed, and files that cannot be predicted are represented
+ * by {@link UNKNOWN}.
  */
 export function predictFind(scope: Scope, args: readonly string[]): readonly string[] {
   const directory = args.find((word) => !/^-[HLP]$/.test(word)) ?? '.';

@@ -186,7 +186,7 @@ export class CommandTrace implements Tracer {
     for (const words of commands) {
       // An entrypoint script usually ends in `exec "$@"`, which runs the container's own arguments. So if a command
       // equals the last words of the container's command, treat it as certain to run, even if it is inside a branch of
-      // the script.
+      // the script. That does not apply to a command that is only a guess.
       const isArguments =
         call.isGuess !== true &&
         words.every((word, index) => word === this.#command.at(index - words.length));
@@ -345,9 +345,8 @@ export class CommandTrace implements Tracer {
     const [, interpreter, option = ''] = FIRST_LINE.exec(text) ?? [];
     const words = [...(option.trim() === '' ? [] : [option.trim()]), file.called, ...args];
     const inner = { ...call, place: `${file.path}:1`, script: file.called };
-    // The kernel cannot execute a script that has no `#!` line. A shell falls back to running the script with
-    // `/bin/sh`, but a container runtime just fails. So warn only if the runtime starts this script directly, at depth
-    // 1.
+    // The kernel cannot execute a script that has no `#!` line. A shell then runs the file as a shell script, but a
+    // container runtime just fails. So warn only if the runtime starts this script directly, at depth 1.
     if (interpreter === undefined && this.#counts.depth === 1)
       this.warn(file.path, 'this script has no "#!" line, so a container runtime cannot start it');
     for (const found of locate(this.#scopeOf(call), interpreter ?? '/bin/sh')) {

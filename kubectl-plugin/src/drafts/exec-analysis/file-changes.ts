@@ -29,8 +29,8 @@ export interface Change {
 }
 
 /**
- * Simulates the file system of a container while its commands change it. Changes are never undone, so the result
- * includes the changes from all branches of a script.
+ * Simulates the file system of a container while its commands change it. Changes are not undone at the end of a branch
+ * of a script, so the result combines the changes from the branches that were followed.
  */
 export class Workspace {
   /** The simulated file tree, which is modified in place. The image's own tree is never modified. */
@@ -113,7 +113,7 @@ export class Workspace {
       if (node?.kind === 'file') this.#changes.set(path, place);
   }
 
-  /** Simulates a command that creates, copies, links or changes files, such as `cp`. Ignores all other commands. */
+  /** Simulates the known commands that create, copy, link or change files, such as `cp`. Ignores other commands. */
   apply(invocation: Invocation, place: string): void {
     const { name, args } = invocation;
     const operands = args.filter((word) => !word.startsWith('-'));

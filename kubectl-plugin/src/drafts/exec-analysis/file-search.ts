@@ -49,7 +49,10 @@ export function readFiles(scope: Scope, file: string): readonly TextFile[] {
   );
 }
 
-/** Lists every path at which `execvp` would look for a program, whether or not a file exists there. */
+/**
+ * Lists the paths at which `execvp` would look for a program, whether or not a file exists there. Paths with a part
+ * that is known only at run time are left out.
+ */
 export function listCandidates(scope: Scope, name: string): FoundFile[] {
   if (name.includes('/')) return locate(scope, name);
   return valueOf(scope.variables, 'PATH').flatMap((directories) => locateIn(scope, directories, name));
@@ -62,7 +65,7 @@ function locateIn(scope: Scope, directories: string, name: string): FoundFile[] 
 /**
  * Searches `PATH` for a program, as `execvp` does. The analysis may know several possible values of `PATH`, and each
  * value can give one result. A directory on a volume whose files are not known might contain the program too. Such a
- * path is returned only if no other directory has the program.
+ * path is returned only if no other directory in the same value of `PATH` has the program.
  */
 export function searchPath(
   scope: Scope,

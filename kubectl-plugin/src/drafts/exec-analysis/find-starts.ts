@@ -15,12 +15,13 @@ export interface Start {
   /** Where the executable is started, such as `livenessProbe` or `entrypoint, /start.sh:12`. */
   readonly sources: readonly string[];
   /**
-   * Whether the executable is sure to be started. It is not if it appears only in a branch of a script, or is a guess.
+   * Whether the analysis considers it certain that the executable is started. That is usually not the case if the
+   * executable appears only in a branch of a script, or is a guess.
    */
   readonly isCertain: boolean;
   /**
-   * Whether the file is used only in the `#!` line of scripts. If such an interpreter is a file of the image, it need
-   * not be on the allow-list, although the kernel still compares it with `denied`.
+   * Whether the file is used only in the `#!` line of scripts. If such an interpreter is an unchanged file of the
+   * image, it need not be on the allow-list, although the kernel still compares it with `denied`.
    */
   readonly isInterpreter: boolean;
   readonly mount: Mount | undefined;
@@ -69,7 +70,7 @@ export function findStarts(view: ContainerView): Starts {
   const all = traceCommands(view, 'all');
   // Programs are collected from all branches of the scripts, so that a wrongly predicted condition cannot drop a
   // program from the allow-list. If that pass has warnings, they are replaced by those of a second pass, which skips
-  // the branches that are known to be unreachable. Code in those branches therefore causes no warning.
+  // the branches that are known to be unreachable.
   const reachable = all.some(([, { gaps }]) => gaps.length > 0) ? traceCommands(view, 'reachable') : [];
   const gaps = reachable.flatMap(([, trace]) => trace.gaps);
   const starts = new Map<ExecutablePath, Start>();

@@ -7,8 +7,8 @@ export interface Gap {
   readonly place: string;
   readonly message: string;
   /**
-   * The policy field, such as `imageFiles`, that can allow every program which the analysis may have missed here. If a
-   * policy allows those programs through that field, this warning is not shown.
+   * The policy field, such as `imageFiles`, that is expected to allow the programs which the analysis may have missed
+   * here. `isClosed` uses it to decide whether a policy's rules make this warning unnecessary.
    */
   readonly closedBy?: 'imageFiles' | 'initFiles' | 'foreignRoot' | 'otherMountNamespaces';
   /** The paths at which a program was searched, if the problem is that the image lacks this program. */

@@ -31,8 +31,8 @@ interface Language {
 interface Call {
   readonly offset: number;
   /**
-   * The command that the call starts. It is absent if the source code does not give the command as a literal, and
-   * always for Perl, Ruby and PHP.
+   * The command that the call starts. It is absent if the command cannot be read from the source code, and always for
+   * Perl, Ruby and PHP.
    */
   readonly words?: readonly string[];
 }

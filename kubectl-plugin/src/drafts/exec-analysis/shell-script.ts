@@ -1,5 +1,5 @@
-// Finds the commands of a shell script without running it. Each variable holds all values that it can have, and every
-// branch that may run is followed.
+// Finds the commands of a shell script without running it. The analysis follows the branches that may run, and tracks
+// the possible values of each variable.
 import {
   type AndOr,
   type Command,
@@ -73,8 +73,8 @@ class Shell implements ExpansionScope {
   #loops = 0;
   /**
    * Whether the analysis predicts the result of conditions in order to skip branches that cannot run. It is false in
-   * the pass that follows all branches, and in the handler of a `trap`. It is also false inside a loop, because later
-   * iterations are not simulated and could take another branch.
+   * the pass that follows all branches, and in the handler of a `trap`. It is also false in the body of a loop, because
+   * later iterations are not simulated and could take another branch.
    */
   #decides: boolean;
 
@@ -230,7 +230,8 @@ class Shell implements ExpansionScope {
     const choices: (If | Elif)[] = [node, ...node.elif];
     const paths: (readonly SyntaxNode[])[] = [];
     const isExhaustive = choices.some(({ clause, then }) => {
-      // An `elif` condition runs only if the earlier conditions fail, so follow it as an optional branch.
+      // An `elif` condition runs only if the earlier conditions fail. Unless they are known to fail, follow it as an
+      // optional branch.
       let outcome = paths.length === 0 ? this.#visit(clause) : undefined;
       if (paths.length > 0) this.#state.branch([[clause], []], (path) => (outcome ??= this.#visit(...path)));
       if (outcome !== false) paths.push([then]);

@@ -13,7 +13,7 @@ export class ShellState {
    * loop, where the script continues.
    */
   jumps: Variables[] = [];
-  /** Whether the current point is outside every branch and loop. */
+  /** Whether the script is certain to run, and the current point is outside its optional branches and its loops. */
   isUnconditional: boolean;
   /** Whether an earlier command, such as `exit 0` or `exec`, may have ended the script successfully. */
   mayHaveEnded = false;
@@ -28,7 +28,7 @@ export class ShellState {
     this.isUnconditional = isUnconditional;
   }
 
-  /** Whether every run of the script reaches this point. */
+  /** Whether the script is expected to reach this point. Earlier failures, such as `exit 1`, are disregarded. */
   get isCertain(): boolean {
     return this.isUnconditional && !this.mayHaveEnded && this.jumps.length === 0;
   }

@@ -8,7 +8,10 @@ export const QUOTED = '\ue002';
 const MAX_ALTERNATIVES = 128;
 const MAX_CHARACTERS = 128 * 1024;
 
-/** All strings that a variable or expression can have, over all branches of a script. The list is never empty. */
+/**
+ * The possible strings of a variable or expression, over the branches of a script. {@link UNKNOWN} stands for text that
+ * the analysis cannot predict. The list is never empty.
+ */
 export type Value = readonly string[];
 
 /** The possible values of each variable. It includes `PWD`, and inside a shell also `0` for `$0` and `@` for `$@`. */
@@ -70,7 +73,10 @@ export function fromWords(words: readonly string[]): string {
   return words.map((word) => word || QUOTED).join(WORD_BREAK);
 }
 
-/** Merges the variables of several branches, so that each variable has every value that it has in any branch. */
+/**
+ * Merges the variables of several branches, so that each variable has the values that it has in any branch, up to the
+ * limits of {@link toValue}.
+ */
 export function mergeVariables(branches: readonly Variables[]): Map<string, Value> {
   const merged = new Map<string, Value>();
   for (const branch of branches) {
