@@ -24,6 +24,7 @@ import {
   expected,
   type Flags,
   type FlagSpecs,
+  KUBECONFIG_FLAG,
   OTLP_FLAGS,
   parseAddress,
   parseDurationMs,
@@ -194,10 +195,7 @@ export const FLAGS = {
   },
   'log-level': { value: LOG_LEVELS.join('|'), help: 'minimum log level', default: 'info' },
   ...OTLP_FLAGS,
-  kubeconfig: {
-    value: 'FILE',
-    help: "connect with this kubeconfig file, instead of the pod's service account",
-  },
+  kubeconfig: KUBECONFIG_FLAG,
 } satisfies FlagSpecs;
 
 type ControllerFlags = Flags<keyof typeof FLAGS>;

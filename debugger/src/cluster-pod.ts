@@ -1,7 +1,7 @@
 import {
   isProductPod,
   selectPolicies,
-  summarizePolicies,
+  summarizeByNamespace,
   type PolicyRole,
 } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -73,10 +73,7 @@ export function withImplicitPolicies(
   policies: readonly WorkloadPolicy[],
   ownNamespace: string,
 ): ClusterPod[] {
-  const byNamespace = Map.groupBy(policies, ({ metadata }) => metadata.namespace);
-  const summaries = new Map(
-    Array.from(byNamespace, ([namespace, own]) => [namespace, summarizePolicies(own)]),
-  );
+  const summaries = summarizeByNamespace(policies);
   const byKey = new Map(policies.map((policy) => [toPolicyKey(policy.metadata), policy]));
   return pods.map((pod) => {
     const { namespace, labels } = pod;

@@ -5,6 +5,7 @@ import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
 import {
   expected,
   type FlagSpecs,
+  KUBECONFIG_FLAG,
   parseDurationMs,
   parseFlags,
   parsePort,
@@ -45,10 +46,7 @@ export const FLAGS = {
     help: "the DNS name that every agent's certificate must have; by default, that of its own pod",
     env: 'DEBUGGER_AGENT_SERVER_NAME',
   },
-  kubeconfig: {
-    value: 'FILE',
-    help: "connect with this kubeconfig file, instead of the pod's service account",
-  },
+  kubeconfig: KUBECONFIG_FLAG,
 } satisfies FlagSpecs;
 
 export interface DebuggerOptions {

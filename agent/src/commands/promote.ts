@@ -10,7 +10,7 @@ import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { isObject } from '@runtime-enforcer/api/schema/validators';
+import { fieldAt } from '@runtime-enforcer/api/schema/validators';
 import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
 import { CommandError } from '../base/command-error.ts';
 import { readBoundedFile } from '../base/bounded-file.ts';
@@ -93,11 +93,7 @@ async function readPodSpec(file: string): Promise<unknown> {
       yaml.errors.map((error) => formatDocumentError({ file, field: '', ...error })).join('\n'),
     );
   const specs = resourceDocuments(yaml.documents)
-    .flatMap(({ data }) =>
-      POD_SPEC_FIELDS.map((field) =>
-        field.split('.').reduce((value, name) => (isObject(value) ? value[name] : undefined), data),
-      ),
-    )
+    .flatMap(({ data }) => POD_SPEC_FIELDS.map((field) => fieldAt(data, field.split('.'))))
     .filter((spec) => containersOf(spec).size > 0);
   if (specs.length === 1) return specs[0];
   throw new CommandError(`${file} has ${specs.length} pods or workloads with containers; expected one`);

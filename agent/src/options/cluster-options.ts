@@ -10,6 +10,7 @@ import {
   type Address,
   type Flags,
   type FlagSpecs,
+  KUBECONFIG_FLAG,
   OTLP_FLAGS,
   parseOptionalAddress,
   parsePort,
@@ -23,10 +24,7 @@ import {
 import { parseLearningSelector } from './learning-selector.ts';
 
 export const CLUSTER_FLAGS = {
-  kubeconfig: {
-    value: 'FILE',
-    help: "connect with this kubeconfig file, instead of the pod's service account",
-  },
+  kubeconfig: KUBECONFIG_FLAG,
   'learning-namespace-selector': {
     value: 'JSON',
     help: 'learn workloads in the namespaces that match this label selector; without it, learning is off',

@@ -6,6 +6,7 @@ import {
   findWorkloadType,
   type WorkloadType,
 } from '@runtime-enforcer/api/resources/workload-type';
+import { fieldAt } from '@runtime-enforcer/api/schema/validators';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { toLabelSelector, LabelSelectorError, matchesLabels } from '@runtime-enforcer/kube/label-selector';
 
@@ -89,12 +90,6 @@ export function toOwner({ metadata, spec }: KubeObject): Owner {
     selector: fieldAt(spec, ['selector']),
     jobLabels: fieldAt(spec, ['jobTemplate', 'spec', 'template', 'metadata', 'labels']),
   };
-}
-
-function fieldAt(json: unknown, path: readonly string[]): unknown {
-  let node = json;
-  for (const field of path) node = isJsonObject(node) ? node[field] : undefined;
-  return node;
 }
 
 /** Whether the owner has a label selector. The custom resources of many operators have none. */

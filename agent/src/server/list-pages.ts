@@ -1,5 +1,6 @@
 // Splits the answers to the gRPC calls that list policies, bindings and pods into pages.
 
+import { tryParseJson } from '@runtime-enforcer/api/schema/validators';
 import type {
   PolicyListPage,
   PolicyListRequest,
@@ -23,12 +24,7 @@ const INVALID_TOKEN = 'page_token is invalid: send next_page_token of the previo
  */
 function tokenParts(token: string, length: number): readonly string[] | undefined {
   if (token === '') return undefined;
-  let sortKey: unknown;
-  try {
-    sortKey = JSON.parse(token);
-  } catch {
-    sortKey = undefined;
-  }
+  const sortKey = tryParseJson(token);
   if (
     Array.isArray(sortKey) &&
     sortKey.length === length &&

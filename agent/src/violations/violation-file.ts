@@ -1,5 +1,6 @@
 import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { tryParseJson } from '@runtime-enforcer/api/schema/validators';
 import { hasValidRecords, isCount, isTime, nodeViolationKey, type NodeViolation } from './node-violation.ts';
 
 /** The longest line that is read from the file. A longer line is skipped. */
@@ -42,12 +43,7 @@ export async function readViolationFile(file: string): Promise<NodeViolation[]> 
 
 function parseLine(text: string): NodeViolation | undefined {
   if (text.length > MAX_LINE_CHARACTERS) return undefined;
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  const value = tryParseJson(text);
   if (typeof value !== 'object' || value === null) return undefined;
   const { event, time, ...line } = value as Partial<Record<string, unknown>>;
   if (!isCount(line['occurrences']) || typeof line['containerId'] !== 'string') return undefined;

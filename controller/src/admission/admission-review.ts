@@ -1,6 +1,7 @@
 // Parses the AdmissionReview that the API server sends to a webhook, and builds the answer.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import { tryParseJson } from '@runtime-enforcer/api/schema/validators';
 import { isJsonObject, isKubeObject, type KubeObject, stringsOf } from '@runtime-enforcer/kube/kube-object';
 
 const REVIEW_VERSION = 'admission.k8s.io/v1';
@@ -79,12 +80,8 @@ export class ReviewError extends Error {
  * @throws ReviewError if the body is not a valid AdmissionReview
  */
 export function parseReview(text: string): AdmissionRequest {
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch {
-    throw new ReviewError('the body is not JSON; expected an AdmissionReview');
-  }
+  const json = tryParseJson(text);
+  if (json === undefined) throw new ReviewError('the body is not JSON; expected an AdmissionReview');
   if (
     !isJsonObject(json) ||
     json['apiVersion'] !== REVIEW_VERSION ||

@@ -3,6 +3,7 @@ import { specWithHooks } from '@runtime-enforcer/api/resources/handler-commands'
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { fieldAt } from '@runtime-enforcer/api/schema/validators';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionRequest, type AdmissionVerdict, type Admit, ALLOWED } from './admission-review.ts';
 import type { ReviewedTemplate } from './template-policies.ts';
@@ -148,8 +149,4 @@ function isLabelled(kind: string, object: KubeObject): boolean {
 function labelsAt(object: KubeObject, path: readonly string[]): Record<string, unknown> {
   const labels = fieldAt(object, [...path, 'metadata', 'labels']);
   return isJsonObject(labels) ? labels : {};
-}
-
-function fieldAt(json: unknown, path: readonly string[]): unknown {
-  return path.reduce((at, field) => (isJsonObject(at) ? at[field] : undefined), json);
 }

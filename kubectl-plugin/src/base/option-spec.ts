@@ -35,6 +35,10 @@ export const DRY_RUN: OptionSpec = {
 export const YES: OptionSpec = { flags: '-y, --yes', help: 'skip the confirmation prompt' };
 export const UNUSED_YES: OptionSpec = { ...YES, help: 'has no effect: this command does not ask' };
 export const ALL_NAMESPACES: OptionSpec = { flags: '-A, --all-namespaces', help: 'include all namespaces' };
+export const MONITOR_REASON: OptionSpec = {
+  flags: '--reason <text>',
+  help: 'why you switch to monitor mode; required with --for, and stored in the policy',
+};
 export const NO_HEADERS: OptionSpec = { flags: '--no-headers', help: 'omit column headers' };
 export const RESTRICT_PROGRAMS: OptionSpec = {
   flags: '--restrict',

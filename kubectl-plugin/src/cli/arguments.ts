@@ -83,9 +83,6 @@ function switchNames(args: readonly string[], root: CommandSpec): ReadonlySet<st
     command = next;
     options.push(...(command.options ?? []));
   }
-  const names = new Set<string>();
-  for (const option of options) {
-    if (!takesValue(option)) names.add(longFlagOf(option));
-  }
-  return names;
+  const switches = options.filter((option) => !takesValue(option));
+  return new Set(switches.map(longFlagOf));
 }

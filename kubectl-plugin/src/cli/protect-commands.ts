@@ -2,6 +2,7 @@ import {
   ALL_NAMESPACES,
   DRY_RUN,
   modeOption,
+  MONITOR_REASON,
   type OptionSpec,
   outputOption,
   repeatable,
@@ -51,10 +52,6 @@ const RESTRICT: readonly OptionSpec[] = [
 const OPEN_FOR: OptionSpec = {
   flags: '--for <time>',
   help: 'switch to monitor mode for this time only, such as 1h; 0 ends that time early',
-};
-const OPEN_REASON: OptionSpec = {
-  flags: '--reason <text>',
-  help: 'why you switch to monitor mode; required with --for, and stored in the policy',
 };
 const WRITE = [YES, ...WAIT, DRY_RUN, OUTPUT];
 const WORKLOADS: OperandSpec = { name: 'WORKLOAD', optional: true, repeated: true, completes: 'workloads' };
@@ -211,7 +208,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         ...OPEN_FOR,
         help: 'switch a workload or a namespace to monitor mode for this time only, such as 1h; 0 ends that time early',
       },
-      OPEN_REASON,
+      MONITOR_REASON,
       DRY_RUN,
     ],
     subcommands: [
@@ -247,7 +244,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         options: [
           RELAX,
           OPEN_FOR,
-          OPEN_REASON,
+          MONITOR_REASON,
           YES,
           ...WAIT,
           { flags: '--wait', help: 'wait until the change takes effect (default with --mode or --for)' },
@@ -274,7 +271,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         details:
           'The policies of the cluster and of the namespace stay in force, except with --for. That option puts only this workload into monitor mode for the time that you give, in every policy that you have permission to edit. Neither --for nor --mode monitor replaces a pod.\n\nThe command first shows its plan, and asks for confirmation.',
         operands: [{ ...WORKLOADS, completes: 'boundWorkloads' }],
-        options: [RELAX, OPEN_FOR, OPEN_REASON, ...ROLLOUT],
+        options: [RELAX, OPEN_FOR, MONITOR_REASON, ...ROLLOUT],
         mainOptions: ['--for', '--reason', '--mode', '--dry-run'],
         examples: [
           [

@@ -8,6 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { PLUGIN_MANAGER, TEMPORARY_EXCEPTIONS_MANAGER } from '@runtime-enforcer/api/resources/api-names';
+import { tryParseJson } from '@runtime-enforcer/api/schema/validators';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
 import { pluginPrefix } from '../base/programs.ts';
@@ -229,12 +230,8 @@ function joinFields(one: unknown, other: unknown): unknown {
 }
 
 function readLastApplied({ metadata }: KubeObject): Json | undefined {
-  try {
-    const applied: unknown = JSON.parse(metadata.annotations?.[LAST_APPLIED] ?? '');
-    return isJsonObject(applied) ? applied : undefined;
-  } catch {
-    return undefined;
-  }
+  const applied = tryParseJson(metadata.annotations?.[LAST_APPLIED] ?? '');
+  return isJsonObject(applied) ? applied : undefined;
 }
 
 export function valueAt(object: Json, path: FieldPath): unknown {

@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import type { RequestOptions } from 'node:https';
 import type { KubeConfig, User } from '@kubernetes/client-node';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { tryParseJson } from '@runtime-enforcer/api/schema/validators';
 import { unreadable } from '../base/input-file.ts';
 import { listOf, textOf, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
@@ -156,12 +157,8 @@ async function runCredentialProgram(options: CredentialProgramOptions): Promise<
 }
 
 function parseCredential(answer: string): Credential | undefined {
-  let json: unknown;
-  try {
-    json = JSON.parse(answer);
-  } catch {
-    return undefined;
-  }
+  const json = tryParseJson(answer);
+  if (json === undefined) return undefined;
   const { status } = unchecked<ExecCredential>(json);
   const token = textOf(status?.token);
   const certificate = textOf(status?.clientCertificateData);

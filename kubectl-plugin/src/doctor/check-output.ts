@@ -1,5 +1,5 @@
 import { type CheckedProperty, nodeCheckReport } from '@runtime-enforcer/api/platform/node-check';
-import { parseWith } from '@runtime-enforcer/api/schema/validators';
+import { parseWith, tryParseJson } from '@runtime-enforcer/api/schema/validators';
 
 /** Matches a result line of `agent check` in releases up to 0.3.0, which print text instead of JSON. */
 const RELEASED_LINE = /^(limited|MISSING|unknown) +(\S+) +(.*)$/gm;
@@ -15,7 +15,7 @@ const RELEASED_STATES = new Map<string, CheckedProperty['state']>([
  */
 export function readCheckOutput(log: string): readonly CheckedProperty[] | undefined {
   for (const line of log.split('\n')) {
-    const report = parseWith(nodeCheckReport, parseJson(line));
+    const report = parseWith(nodeCheckReport, tryParseJson(line));
     if (report.ok) return report.value.checks;
   }
   if (!RELEASED_VERDICT.test(log)) return undefined;
@@ -24,12 +24,4 @@ export function readCheckOutput(log: string): readonly CheckedProperty[] | undef
     state: RELEASED_STATES.get(mark) ?? 'unknown',
     sentence,
   }));
-}
-
-function parseJson(line: string): unknown {
-  try {
-    return JSON.parse(line);
-  } catch {
-    return undefined;
-  }
 }

@@ -168,6 +168,11 @@ function otlpFlag(value: string, help: string, variable: string): FlagSpec {
   return { value, help, env: `OTEL_EXPORTER_OTLP_${variable}`, mayBeEmpty: true };
 }
 
+export const KUBECONFIG_FLAG = {
+  value: 'FILE',
+  help: "connect with this kubeconfig file, instead of the pod's service account",
+} satisfies FlagSpec;
+
 /** The flags that configure the export to an OpenTelemetry Collector. `readOtlpOptions` interprets them. */
 export const OTLP_FLAGS = {
   'otlp-endpoint': otlpFlag(

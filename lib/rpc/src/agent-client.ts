@@ -20,6 +20,7 @@ import { type PolicyEntryPool, createPolicyEntryPool } from './policy-entry-pool
 import { readReport } from './report-codec.ts';
 import type { NodeReport, ReportedBinding, ReportedPod, ReportedPolicy, WatchRequest } from './reported.ts';
 
+/** The time limit for each call except a watch. */
 const CALL_MS = 10_000;
 /** The most pages that the client reads of one list. No node has this many, so an agent that sends more is faulty. */
 const MAX_PAGES = 1_000;
@@ -55,8 +56,6 @@ export interface AgentClientOptions {
    * A cache of decoded policy states that the clients of many agents can share. By default, each client has its own.
    */
   readonly policyPool?: PolicyEntryPool;
-  /** The time limit for each call except a watch. The default is 10 seconds. */
-  readonly callMs?: number;
   readonly handshakeMs?: number;
 }
 
@@ -108,7 +107,7 @@ interface Connection {
  * only if the agent's certificate is valid for `serverName`.
  */
 export function createAgentClient(options: AgentClientOptions): AgentClient {
-  const { address, port, podName, namespace, callMs = CALL_MS } = options;
+  const { address, port, podName, namespace } = options;
   const pod = `${podName}.${namespace}`;
   const { serverName = pod } = options;
   const agent = `${pod} at ${address}:${port}`;
@@ -150,7 +149,7 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
         method.requestSerialize,
         method.responseDeserialize,
         request,
-        { deadline: Date.now() + callMs },
+        { deadline: Date.now() + CALL_MS },
         (error, response) => {
           if (error === null && response !== undefined) resolve(response);
           else reject(toAgentCallError(agent, error ?? new Error('the response is missing')));

@@ -3,6 +3,7 @@
 
 import { open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { tryParseJson } from '@runtime-enforcer/api/schema/validators';
 import type { KeptEntry, RecoveredLog } from './cumulative-log.ts';
 import {
   parseHeader,
@@ -59,7 +60,7 @@ export async function recoverLog<T>(options: {
     let first = true;
     segment.bytes = await eachLine(segment.file, (text) => {
       lines++;
-      const value = text === undefined ? undefined : parsed(text);
+      const value = text === undefined ? undefined : tryParseJson(text);
       if (first) {
         first = false;
         header = parseHeader(value);
@@ -75,14 +76,6 @@ export async function recoverLog<T>(options: {
   const log = replay.end();
   const hasDeleted = replay.keysRead > new Set(log?.entries.map(({ key }) => key)).size;
   return { log, segments: found, lines, broken, hasDeleted };
-}
-
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text) as unknown;
-  } catch {
-    return undefined;
-  }
 }
 
 /** Calls `onLine` for each line, with undefined if it is too long. Returns the size of the file. */

@@ -1,3 +1,4 @@
+import { tryParseJson } from '@runtime-enforcer/api/schema/validators';
 import { textOf, unchecked } from '../../base/kube-types.ts';
 import { guessFromArguments } from './argument-guesses.ts';
 import type { Effect, Invocation } from './effect.ts';
@@ -50,12 +51,8 @@ export function findPackageScripts(invocation: Invocation): readonly Effect[] {
 }
 
 function findScripts(manifest: string, operands: readonly string[]): readonly string[] {
-  let json: unknown;
-  try {
-    json = JSON.parse(manifest);
-  } catch {
-    return [UNKNOWN];
-  }
+  const json = tryParseJson(manifest);
+  if (json === undefined) return [UNKNOWN];
   const { scripts } = unchecked<{ scripts: Record<string, string> }>(json);
   const scriptOf = (key: string) => textOf(scripts?.[key]) || (key === 'start' ? 'node server.js' : '');
   // Take the first operand that names a script. Earlier operands can be `run`, or the value of an option.

@@ -4,7 +4,7 @@ import {
   type ExclusionReason,
   findPlatformExclusion,
 } from '@runtime-enforcer/api/status/nodes/agent-placement';
-import { isProductPod, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { isProductPod, summarizeByNamespace } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import {
   containerFieldPath,
@@ -95,10 +95,7 @@ export function podProtections(facts: ProtectionFacts): readonly PodAndState[] {
 /** Returns the state of every pod, including those without a policy, in the order of `facts.pods`. */
 export function assessPods(facts: ProtectionFacts): readonly PodAndState[] {
   const { pods, policies, agentNodes, productNamespaces = new Set(), containerEvents, outage } = facts;
-  const byNamespace = Map.groupBy(policies.values(), ({ metadata }) => metadata.namespace);
-  const summaries = new Map(
-    Array.from(byNamespace, ([namespace, own]) => [namespace, summarizePolicies(own)]),
-  );
+  const summaries = summarizeByNamespace(policies.values());
   const former = Map.groupBy(policies.values().filter(mayHaveApplied), ({ metadata }) => metadata.namespace);
   const nowMs = clusterNowMs();
   return pods.map((pod): PodAndState => {

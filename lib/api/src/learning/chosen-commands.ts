@@ -4,7 +4,7 @@ import { allowedCommand } from '../resources/allowed-command.ts';
 import { GROUP } from '../resources/api-names.ts';
 import type { Observation, ObservedCaller } from '../resources/workload-policy-proposal.ts';
 import { isLauncher } from '../shell/known-programs.ts';
-import { list, mapped, object, parseWith, text } from '../schema/validators.ts';
+import { list, mapped, object, parseWith, text, tryParseJson } from '../schema/validators.ts';
 import { MAX_SAMPLED_COMMANDS } from '../resources/limits.ts';
 
 /** The annotation in which a proposal stores the user's choice, as a JSON list of {@link ChosenCommands}. */
@@ -41,12 +41,8 @@ const chosenCommands = list(
 export function readChosenCommands(annotations: ReadonlyMap<string, string>): readonly ChosenCommands[] {
   const json = annotations.get(CHOSEN_COMMANDS_ANNOTATION);
   if (json === undefined) return [];
-  try {
-    const parsed = parseWith(chosenCommands, JSON.parse(json));
-    return parsed.ok ? parsed.value : [];
-  } catch {
-    return [];
-  }
+  const parsed = parseWith(chosenCommands, tryParseJson(json));
+  return parsed.ok ? parsed.value : [];
 }
 
 /**

@@ -1,7 +1,7 @@
 import { type ExecutablePath, parseExecutablePath } from '../paths/executable-path.ts';
 import { GROUP } from '../resources/api-names.ts';
 import type { WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
-import { isObject } from '../schema/validators.ts';
+import { isObject, tryParseJson } from '../schema/validators.ts';
 import type { Call } from './call-graph.ts';
 import { isRestrictable, runsCode } from './callers.ts';
 
@@ -45,12 +45,7 @@ export function draftedCallsOf(
   container: string,
   listed: readonly ExecutablePath[],
 ): Call[] {
-  let containers: unknown;
-  try {
-    containers = JSON.parse(metadata.annotations.get(DRAFTED_CALLS_ANNOTATION) ?? '{}');
-  } catch {
-    return [];
-  }
+  const containers = tryParseJson(metadata.annotations.get(DRAFTED_CALLS_ANNOTATION) ?? '{}');
   const callers = isObject(containers) ? containers[container] : undefined;
   return Object.entries(isObject(callers) ? callers : {}).flatMap(([text, paths]) => {
     const caller = parseExecutablePath(text);

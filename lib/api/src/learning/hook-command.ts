@@ -4,7 +4,7 @@ import { isMultiCall, namesPosixShell, namesShell } from '../shell/known-program
 import { simpleCommandsOf } from '../policy/shell-command.ts';
 import { HOOKS, PROBES } from '../resources/handler-commands.ts';
 import { MAX_HOOK_COMMAND_CHARACTERS, MAX_HOOK_COMMANDS } from '../resources/limits.ts';
-import { isObject } from '../schema/validators.ts';
+import { fieldAt, isObject } from '../schema/validators.ts';
 
 /** The most containers that are read from one list of a pod spec. No real pod has nearly as many. */
 const MAX_PARTS = 1_000;
@@ -69,8 +69,7 @@ function handlerCommandsOf(container: Readonly<Record<string, unknown>>): (reado
   const handlers = PROBES.map((probe) => container[probe]);
   if (isObject(lifecycle)) handlers.push(...HOOKS.map((hook) => lifecycle[hook]));
   return handlers.flatMap((handler) => {
-    const exec = isObject(handler) ? handler['exec'] : undefined;
-    const command: unknown = isObject(exec) ? exec['command'] : undefined;
+    const command = fieldAt(handler, ['exec', 'command']);
     return Array.isArray(command) ? [command as readonly unknown[]] : [];
   });
 }

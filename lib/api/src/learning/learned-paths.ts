@@ -32,8 +32,6 @@ import { earlier, later } from '../schema/timestamp.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import type { Writable } from '../base/writable.ts';
 
-const encoder = new TextEncoder();
-
 /** The optional fields of an observation. */
 export type ExecTraits = Pick<
   Observation,
@@ -324,7 +322,7 @@ function openRules(before: RulesByContainer): {
   let bytes = 0;
   for (const { executables } of rules.values()) {
     count += executables.allowed.length;
-    for (const path of executables.allowed) bytes += byteLength(path);
+    for (const path of executables.allowed) bytes += Buffer.byteLength(path);
   }
   return {
     rules,
@@ -333,8 +331,8 @@ function openRules(before: RulesByContainer): {
       const allowed = known?.executables.allowed ?? [];
       if (isCovered(known?.executables, path)) return 'listed';
       const replaced = new Set(allowed.filter((listed) => withoutDatedDirectory(listed) === path));
-      let after = bytes + byteLength(path);
-      for (const listed of replaced) after -= byteLength(listed);
+      let after = bytes + Buffer.byteLength(path);
+      for (const listed of replaced) after -= Buffer.byteLength(listed);
       if (count - replaced.size >= MAX_LEARNED_PATHS || after > MAX_LEARNED_BYTES) return 'full';
       if (known === undefined && rules.size >= MAX_CONTAINERS) return 'full';
       const kept = replaced.size === 0 ? allowed : allowed.filter((listed) => !replaced.has(listed));
@@ -344,10 +342,6 @@ function openRules(before: RulesByContainer): {
       return 'added';
     },
   };
-}
-
-function byteLength(path: ExecutablePath): number {
-  return encoder.encode(path).length;
 }
 
 function firstNames(known: readonly string[], more: readonly string[]): readonly string[] {

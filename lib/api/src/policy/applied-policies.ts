@@ -123,6 +123,12 @@ export function summarizePolicies(policies: Iterable<WorkloadPolicy>): Namespace
   };
 }
 
+/** Applies {@link summarizePolicies} to the policies of each namespace. */
+export function summarizeByNamespace(policies: Iterable<WorkloadPolicy>): Map<string, NamespacePolicies> {
+  const byNamespace = Map.groupBy(policies, ({ metadata }) => metadata.namespace);
+  return new Map(Array.from(byNamespace, ([namespace, own]) => [namespace, summarizePolicies(own)]));
+}
+
 /**
  * Whether a pod belongs to Runtime Enforcer itself. Any tenant can set the product's label, so the label counts only in
  * the product's own namespaces, where it is assumed that only administrators can create pods.

@@ -182,20 +182,15 @@ function rulesByNamespace({ spec }: ClusterWorkloadPolicy): ReadonlyMap<string, 
   return Map.groupBy(parts, (part) => ('namespace' in part ? part.namespace : WITHOUT_EXCEPTIONS));
 }
 
-/**
- * Parses a cluster policy, and checks that its copy for each namespace stays within the limits of a WorkloadPolicy.
- * @param previous the stored version of the policy. Namespaces whose rules are unchanged are not checked again.
- */
-export function readClusterPolicy(
-  input: unknown,
-  previous?: ClusterWorkloadPolicy,
-): Parsed<ClusterWorkloadPolicy> {
-  return finishSteps(checkLimits(parseClusterWorkloadPolicy(input), previous));
+/** Parses a cluster policy, and checks that its copy for each namespace stays within the limits of a WorkloadPolicy. */
+export function readClusterPolicy(input: unknown): Parsed<ClusterWorkloadPolicy> {
+  return finishSteps(checkLimits(parseClusterWorkloadPolicy(input), undefined));
 }
 
 /**
  * Returns the same as {@link readClusterPolicy}. The generator yields regularly, so that a server can answer other
  * requests in between.
+ * @param previous the stored version of the policy. Namespaces whose rules are unchanged are not checked again.
  */
 export function* readClusterInSteps(
   input: unknown,

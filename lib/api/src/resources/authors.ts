@@ -1,7 +1,7 @@
 import { truncate } from '../base/truncate.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
 import { timestamp } from '../schema/timestamp.ts';
-import { object, parseWith, text, wholeNumber } from '../schema/validators.ts';
+import { object, parseWith, text, tryParseJson, wholeNumber } from '../schema/validators.ts';
 import { CHANGED_BY_ANNOTATION } from './api-names.ts';
 import { MAX_USER_CHARACTERS } from './limits.ts';
 import type { ObjectMeta } from './object-meta.ts';
@@ -31,11 +31,7 @@ export function lastChangeOf({
   annotations,
   generation,
 }: Pick<ObjectMeta, 'annotations' | 'generation'>): SpecChange | undefined {
-  try {
-    const parsed = parseWith(specChange, JSON.parse(annotations.get(CHANGED_BY_ANNOTATION) ?? ''));
-    if (!parsed.ok || parsed.value.generation !== generation) return undefined;
-    return { ...parsed.value, user: toUserName(parsed.value.user) };
-  } catch {
-    return undefined;
-  }
+  const parsed = parseWith(specChange, tryParseJson(annotations.get(CHANGED_BY_ANNOTATION) ?? ''));
+  if (!parsed.ok || parsed.value.generation !== generation) return undefined;
+  return { ...parsed.value, user: toUserName(parsed.value.user) };
 }

@@ -6,7 +6,7 @@ import { hash } from 'node:crypto';
 import { finishSteps, type Steps } from '../base/steps.ts';
 import { formatFieldError } from '../schema/field-error.ts';
 import { timestamp } from '../schema/timestamp.ts';
-import { list, object, parseInSteps, tolerant, type Check } from '../schema/validators.ts';
+import { type Check, list, object, parseInSteps, tolerant, tryParseJson } from '../schema/validators.ts';
 import { TEMPORARY_EXCEPTIONS_KEY } from './api-names.ts';
 import type { ObjectMeta } from './object-meta.ts';
 import {
@@ -106,12 +106,8 @@ export function* readTemporaryInSteps(
   if (Buffer.byteLength(text) > MAX_TEMPORARY_BYTES)
     return ignored(`the annotation is larger than ${MAX_TEMPORARY_BYTES} bytes`);
   if (digest !== digestOf(text)) return ignored('the label does not match the checksum of the annotation');
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch {
-    return ignored('the annotation is not JSON');
-  }
+  const json = tryParseJson(text);
+  if (json === undefined) return ignored('the annotation is not JSON');
   const parsed = yield* parseInSteps(list(asTemporary(entry), { max: MAX_EXCEPTIONS }), json);
   if (parsed.ok) return { exceptions: parsed.value };
   const invalidEntry = parsed.errors.slice(0, 1).map(formatFieldError).join();

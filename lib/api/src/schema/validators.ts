@@ -301,6 +301,20 @@ export function fieldOf(json: unknown, name: string): unknown {
   return isObject(json) ? json[name] : undefined;
 }
 
+/** Returns a nested field of a JSON object, or undefined if the path leads through a value that is not an object. */
+export function fieldAt(json: unknown, path: readonly string[]): unknown {
+  return path.reduce((parent, name) => fieldOf(parent, name), json);
+}
+
+/** Parses JSON. Returns undefined if the text is not valid JSON. No valid text has that result. */
+export function tryParseJson(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return undefined;
+  }
+}
+
 function wrongType(findings: Findings, at: readonly PathSegment[], input: unknown, expected: string): null {
   return report(findings, at, { message: `${kindOf(input)} is not valid here`, expected });
 }
