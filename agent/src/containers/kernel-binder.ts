@@ -1,5 +1,5 @@
 // Binds the containers of the node to their policies. Except for `refuse`, the operations on one container run one
-// after the other. They use `Convergence` to write to the BPF maps what differs.
+// after the other. Binding uses `Convergence` to write to the BPF maps what differs.
 //
 // Four types describe a container:
 // - `ContainerFacts` is what the runtime and the node show of the container.

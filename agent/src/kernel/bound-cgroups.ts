@@ -15,7 +15,7 @@ export type PreviousCgroupState = 'bound' | 'refused';
 
 /**
  * Returns the cgroups that the previous agent bound or refused, according to the pinned BPF maps of every ABI version.
- * Rejects with a NativeError.
+ * A refused cgroup is recognized only in the maps of this agent's ABI version. Rejects with a NativeError.
  */
 export async function boundCgroups(
   native: Native,

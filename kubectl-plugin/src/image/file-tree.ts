@@ -53,7 +53,7 @@ export function isExecutable(node: FileNode | undefined): boolean {
 }
 
 /**
- * Resolves a path and its symbolic links as the kernel does, without ever leaving `root`. If the path does not exist,
+ * Resolves a path and its symbolic links inside an image, without ever leaving `root`. If the path does not exist,
  * the result has no node, and its path still includes the missing components.
  */
 export function resolvePath(root: Directory, path: string): Resolved {

@@ -19,9 +19,10 @@ import { hasShellName, isLauncher } from '../shell/known-programs.ts';
 
 /**
  * The reason why the command of some shells is unknown.
- * - `unrecorded`: no shell command of their caller was recorded, or their caller is unknown.
- * - `recordedSince`: other commands of the caller are known. Either these shells ran before arguments were recorded, or
- *   a known command already stands for them.
+ * - `unrecorded`: their caller is unknown, or neither condition of `recordedSince` holds.
+ * - `recordedSince`: another shell command of their caller was recorded, or the container's rules record arguments
+ *   and already allow a shell command of any caller. These shells are assumed to have run before arguments were
+ *   recorded, or to match a known command.
  * - `notKept`: the commands were too long or too many to store, so the suggested rules may not allow them.
  */
 interface Textless {
