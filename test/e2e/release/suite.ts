@@ -10,7 +10,6 @@ import { nodeRuntime } from '../../../tools/release/images/node-runtime.ts';
 import { registryTool } from '../../cluster/registry/registry-server.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
-import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
 import {
   isSelected,
   prepareWholeCluster,
@@ -44,11 +43,10 @@ export const run: RunSuite = async (report) => {
   const upgraded = testedReleases(isAnyRelease ? 'whole' : 'part').filter(({ name }) =>
     isSelected(`from-${name}`),
   );
-  // These files have no slow tests to omit. The scope gives the node one CPU, with which it starts on a busy host.
-  const needs = { released: upgraded, scope: 'part' } as const;
+  const needs = { released: upgraded };
   await runWholeCluster('published', report, needs);
   for (const { name, version } of upgraded) {
-    const environment = { ...(await prepareWholeCluster(needs)), [SCOPE_VARIABLE]: needs.scope };
+    const environment = await prepareWholeCluster(needs);
     report.heading(`from ${name}`);
     await runClusterFile(UPGRADES[version], report, { ...environment, [RELEASE_VARIABLE]: name });
   }

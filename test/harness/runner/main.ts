@@ -20,9 +20,10 @@ import { REPOSITORY } from '../../../tools/host/repository.ts';
 
 /**
  * The groups of one stage run concurrently. The first takes the place of one guest, and then joins the last, so that
- * two cores stay busy. The levels of one group share `kubectl-plugin/dist`, so their suites run in sequence.
+ * two cores stay busy. The level `e2e` runs alone, because an emulated node with kubelet needs two cores: on a slow
+ * machine, it cannot keep its pods alive while another suite runs.
  */
-const STAGES: readonly Stage[] = [[['check']], [['cluster', 'e2e'], ['node']]];
+const STAGES: readonly Stage[] = [[['check']], [['cluster'], ['node']], [['e2e']]];
 /** Runs one suite at a time. */
 const SERIAL_FLAG = '--serial';
 const USAGE_EXIT_CODE = 2;

@@ -3,9 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { kubernetesBinary } from '../control-plane/kubernetes-binary.ts';
 import { eventually } from '../runner/eventually.ts';
 import { logIfFailed } from '../runner/failed-commands.ts';
-import { IS_WHOLE_SUITE } from '../runner/scope.ts';
 import { bundleForGuest } from '../vm/guest-bundle.ts';
-import { COARSE_TIMERS, guestCpus, type GuestOptions, runInGuest } from '../vm/guest.ts';
+import { COARSE_TIMERS, type GuestOptions, runInGuest } from '../vm/guest.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { NODE_ADDRESS, TAP } from './cluster-network.ts';
 import { CONTROL_PORT, createNodeFiles, type KubeletCredentials, SUPERVISOR } from './node-files.ts';
@@ -137,7 +136,6 @@ function startMachine(parts: GuestParts, append: string, output: string[]): Mach
     kernel: '6.12',
     mayReboot: true,
     ...parts,
-    cpus: guestCpus(IS_WHOLE_SUITE ? 'whole' : 'part'),
     append: `${COARSE_TIMERS} ${append}`,
     network: { tap: TAP },
     command: ['node', SUPERVISOR],

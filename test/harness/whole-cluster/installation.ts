@@ -15,7 +15,7 @@ export const NAMESPACE = 'runtime-enforcer';
 export const AGENTS = 'runtime-enforcer-agent';
 export const CONTROLLERS = 'runtime-enforcer-controller-manager';
 
-const HELM_LIMIT = '5m';
+const HELM_LIMIT = '10m';
 
 /** Chart values for tests: local images, and enough CPU for an emulated machine. */
 const VALUES = {

@@ -46,6 +46,11 @@ const NEWER_CONTAINERD_CONFIG = `
 [plugins.'io.containerd.nri.v1.nri'.default_validator]
   enable = true
 `;
+const CGROUPS = '/sys/fs/cgroup';
+/** About the CPU weight that kubelet gives to all pods together on a node with one CPU. */
+const SYSTEM_CPU_WEIGHT = '40';
+/** Go's garbage collection is expensive on an emulated node, and the node has memory to spare. */
+const GO_ENVIRONMENT = { GOGC: '400' };
 const COMMAND_LIMIT_MS = 120_000;
 const OUTPUT_LIMIT_BYTES = 16 * 1024 * 1024;
 const MODULES = [
@@ -93,10 +98,23 @@ async function joinCluster(): Promise<void> {
   await mkdir('/etc/cni/net.d', { recursive: true });
   await writeFile(CNI_CONFIG, JSON.stringify(createBridgeNetwork(POD_NETWORK)));
   await mkdir(STATIC_PODS, { recursive: true });
+  await joinSystemCgroup();
   await keepContainerd();
   keepKubelet();
   await mkdir(AGENT_LOGS, { recursive: true });
   setInterval(() => void linkAgentLogs(), LOG_LINK_MS);
+}
+
+/**
+ * Moves this process into a cgroup that kubelet and containerd then inherit, as systemd would arrange it. In the root
+ * cgroup, each of their threads would outweigh all pods together. On a slow host, their polling then starves the
+ * controller until its liveness probe fails.
+ */
+async function joinSystemCgroup(): Promise<void> {
+  await writeFile(`${CGROUPS}/cgroup.subtree_control`, '+cpu');
+  await mkdir(`${CGROUPS}/system`, { recursive: true });
+  await writeFile(`${CGROUPS}/system/cpu.weight`, SYSTEM_CPU_WEIGHT);
+  await writeFile(`${CGROUPS}/system/cgroup.procs`, String(process.pid));
 }
 
 /** kubelet deletes the log with the pod, and so what an agent wrote at its exit. */
@@ -136,7 +154,10 @@ function keepKubelet(): void {
 /** Starts a program with its own log file, and restarts it whenever it exits. */
 function keep(name: string, program: string, args: readonly string[]): void {
   const log = openSync(`/var/log/${name}.log`, 'a');
-  const child = spawn(program, args, { stdio: ['ignore', log, log] });
+  const child = spawn(program, args, {
+    stdio: ['ignore', log, log],
+    env: { ...process.env, ...GO_ENVIRONMENT },
+  });
   console.log(`${name} is process ${child.pid ?? 0}`);
   child.once('exit', (code, signal) => {
     console.log(`${name} ended with ${signal ?? `code ${code ?? 0}`}`);
