@@ -28,7 +28,8 @@ export default defineConfig({
     // Loading the modules again for each file would take a third of the CPU time.
     isolate: false,
     projects: [
-      { extends: true, test: { name: 'features', include: [CLUSTER_IN_MEMORY] } },
+      // The longest of these tests computes for more than a minute on an idle core.
+      { extends: true, test: { name: 'features', include: [CLUSTER_IN_MEMORY], testTimeout: 600_000 } },
       { extends: true, test: { name: 'isolated', include: ISOLATED, isolate: true } },
       {
         extends: true,

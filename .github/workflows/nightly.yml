@@ -20,7 +20,7 @@ jobs:
           - api kubectl plugin-output controller chart telemetry
           - features
           - compat archives git
-          - packages images collector
+          - packages registry images collector
           - kernel
           - runtime cluster-agent host-package
           - truth

@@ -13,7 +13,7 @@ const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
 /** The api suite: everything that talks to Kubernetes, against a real control plane of this machine. */
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
-    report.note('more agents and writers, and revoked permissions, run by name: npm test -- api');
+    report.note('more agents and writers, revoked permissions and the debugger run by name: npm test -- api');
   // Built here, with progress output and outside the time limit of a test.
   await etcdBinaries(printProgress);
   await helmBinary(printProgress);

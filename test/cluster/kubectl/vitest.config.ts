@@ -7,7 +7,9 @@ export default defineConfig({
   test: {
     root: REPOSITORY,
     include: ['test/cluster/kubectl/**/*.api.test.ts'],
-    exclude: IS_WHOLE_SUITE ? [] : ['**/{company*,exceptions,manual,shells}.api.test.ts'],
+    exclude: IS_WHOLE_SUITE
+      ? []
+      : ['**/{company*,exceptions,excluded-nodes,helm,manual,shells,workload-names}.api.test.ts'],
     globalSetup: [join(import.meta.dirname, '../../harness/plugin/package-plugin.ts')],
     // Every command starts two programs, on a machine that may be busy.
     expect: { poll: { timeout: 60_000 } },

@@ -10,8 +10,6 @@ import { CheckoutError, ReleaseRun } from './release-run.ts';
 
 const TABLE_FLAG = '--table';
 const USAGE_EXIT_CODE = 2;
-/** It only repeats a part of `runtime`. */
-const REPEATING_SUITE = 'platforms';
 /** Each of these leaves tests out of a suite. */
 const NARROWING_VARIABLES = [
   'RUNTIME_ENFORCER_SUITE',
@@ -26,7 +24,7 @@ const NARROWING_VARIABLES = [
 ];
 
 async function main(args: readonly string[]): Promise<number> {
-  const suites = SUITES.map(({ name }) => name).filter((name) => name !== REPEATING_SUITE);
+  const suites = SUITES.map(({ name }) => name);
   const named = args.filter((arg) => arg !== TABLE_FLAG);
   const unknown = named.filter((name) => !suites.includes(name));
   if (unknown.length > 0) {

@@ -30,8 +30,8 @@ interface Boot {
   readonly guest: Pick<GuestSuiteOptions, 'kernel' | 'cgroups' | 'init' | 'containerdVersion'>;
   /** Names of test files here, without `.guest.test.ts`. */
   readonly suites: readonly string[];
-  /** What runs its short form. The others run only with the whole suite. */
-  readonly partOf?: 'npm test' | 'platforms';
+  /** Whether the short form of the suite has this boot. */
+  readonly isInShortForm?: true;
 }
 
 const BOOTS: readonly Boot[] = [
@@ -39,7 +39,7 @@ const BOOTS: readonly Boot[] = [
     title: 'enforcement and learning, on Linux 6.12',
     guest: { kernel: '6.12' },
     suites: ['lists', 'policy-changes', 'attacks', 'learning', 'config-map'],
-    partOf: 'npm test',
+    isInShortForm: true,
   },
   {
     title: 'binding with the cgroupfs driver, on Linux 6.12',
@@ -50,7 +50,6 @@ const BOOTS: readonly Boot[] = [
     title: 'systemd with containerd 2 and emulated CRI-O, on Linux 6.12',
     guest: { kernel: '6.12', init: 'systemd' },
     suites: ['systemd', 'crio'],
-    partOf: 'platforms',
   },
   {
     title: 'systemd with containerd 1.7, on Linux 6.12',
@@ -83,24 +82,15 @@ const BOOTS: readonly Boot[] = [
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'agent lifecycle, late binding, policies for all pods, conditions, other runtimes, and more paths, cgroup layouts and kernels run by name: npm test -- runtime',
+      'agent lifecycle, late binding, policies for all pods, conditions, systemd, other runtimes, and more paths, cgroup layouts and kernels run by name: npm test -- runtime',
     );
   await runBoots(
-    BOOTS.filter(({ partOf }) => scope === 'whole' || partOf === 'npm test'),
+    BOOTS.filter(({ isInShortForm }) => scope === 'whole' || isInShortForm),
     scope,
     report,
   );
   return report.result();
 };
-
-/** Runs containerd and CRI-O with systemd. */
-export async function runPlatformBoots(report: SuiteReport): Promise<void> {
-  await runBoots(
-    BOOTS.filter(({ partOf }) => partOf === 'platforms'),
-    'part',
-    report,
-  );
-}
 
 async function runBoots(all: readonly Boot[], scope: SuiteScope, report: SuiteReport): Promise<void> {
   const selected = selectSuites(process.env[ONLY_VARIABLE]);
