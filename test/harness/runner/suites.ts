@@ -27,7 +27,7 @@ export const SUITES: readonly Suite[] = [
   { name: 'unit', level: 'check', tier: 'first' },
   { name: 'features', level: 'check', tier: 'rest' },
 
-  { name: 'api', level: 'cluster', tier: 'rest' },
+  { name: 'api', level: 'cluster', tier: 'first' },
   { name: 'kubectl', level: 'cluster', tier: 'rest' },
   { name: 'plugin-output', level: 'cluster', tier: 'rest' },
   { name: 'ui', level: 'cluster', tier: 'rest' },
