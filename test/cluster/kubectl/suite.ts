@@ -17,7 +17,7 @@ const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'more policies, exceptions under git, policies of Helm, excluded nodes, names of workloads, more repairs by doctor, the manual, other shells and a company of 120 workloads run by name: npm test -- kubectl',
+      'more policies, doctor, faults of the connection, special clusters, the manual and other shells run by name: npm test -- kubectl',
     );
   await prometheusBinary(printProgress);
   await foreignResources(printProgress);

@@ -3,13 +3,25 @@ import { defineConfig } from 'vitest/config';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 
+/** The files that run only when the suite is named. */
+const SLOW_FILES = [
+  'company*',
+  'connection',
+  'doctor',
+  'exceptions',
+  'excluded-nodes',
+  'helm',
+  'manual',
+  'shells',
+  'usual-cluster',
+  'workload-names',
+];
+
 export default defineConfig({
   test: {
     root: REPOSITORY,
     include: ['test/cluster/kubectl/**/*.api.test.ts'],
-    exclude: IS_WHOLE_SUITE
-      ? []
-      : ['**/{company*,exceptions,excluded-nodes,helm,manual,shells,workload-names}.api.test.ts'],
+    exclude: IS_WHOLE_SUITE ? [] : SLOW_FILES.map((name) => `**/${name}.api.test.ts`),
     globalSetup: [join(import.meta.dirname, '../../harness/plugin/package-plugin.ts')],
     // Every command starts two programs, on a machine that may be busy.
     expect: { poll: { timeout: 60_000 } },

@@ -10,7 +10,6 @@ import { HostCommandError, runHostCommand } from '../../../tools/host/host-comma
 import { printProgress } from '../../../tools/host/progress.ts';
 import { NODE_BINARY, REPOSITORY } from '../../../tools/host/repository.ts';
 import { createShopImage } from '../../harness/images/shop.ts';
-import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { expectWorkingPlugin } from './installed-plugin.ts';
 
 const NPM_VERSIONS = { 10: '10.9.4', 11: '11.19.1', 12: '12.2.3' } as const;
@@ -100,6 +99,28 @@ function createUser(name: string, npm: keyof typeof NPM_VERSIONS, node: 20 | 24)
   };
 }
 
+it('npm 10 on Node 20 installs into a project from a git URL; the agent compiles at its first use', async () => {
+  const user = createUser('project', 10, 20);
+  await user.install(
+    `mkdir ${user.prefix}; cd ${user.prefix}; echo {} > package.json; npm install ${GIT_URL}`,
+  );
+  expect(await user.run('node --version; npm --version')).toMatch(/^v20\..*\n10\./);
+  await expectWorkingPlugin(user.path);
+
+  expect(await user.run(`runtime-enforcer-agent --version || rm compiled`)).toContain('libbpf-dev');
+  // The host-package suite enforces with this agent. Here it loads its addon and finds no runtime.
+  const check = `PATH=${user.path} runtime-enforcer-agent check --nri-socket-path nri.sock || true`;
+  expect(await user.run(check)).toMatch(/compiling the native addon.*^ok +kernel/ms);
+  expect(await user.run(check)).not.toContain('compiling');
+});
+
+it.each([
+  [11, ''],
+  [12, '--allow-git=all'],
+] as const)('npm %d installs globally from a git URL', async (npm, flags) => {
+  await createUser(`git-${npm}`, npm, 24).install(`npm install -g ${flags} ${GIT_URL}`);
+});
+
 it('npm 12 installs from a fresh clone, which the commands do not need afterwards', async () => {
   const clone = join(directory, 'clone');
   await runHostCommand(['git', 'clone', '--quiet', REPOSITORY, clone]);
@@ -110,79 +131,54 @@ it('npm 12 installs from a fresh clone, which the commands do not need afterward
   await user.run('wpgen --help');
 });
 
-// Each installation takes about a minute, so the short form tests only the one that the README shows.
-if (IS_WHOLE_SUITE) {
-  it('npm 10 on Node 20 installs into a project from a git URL; the agent compiles at its first use', async () => {
-    const user = createUser('project', 10, 20);
-    await user.install(
-      `mkdir ${user.prefix}; cd ${user.prefix}; echo {} > package.json; npm install ${GIT_URL}`,
-    );
-    expect(await user.run('node --version; npm --version')).toMatch(/^v20\..*\n10\./);
-    await expectWorkingPlugin(user.path);
+it('npm 12 packs a tarball that every npm installs', async () => {
+  await createUser('packer', 12, 24).run(`npm pack --pack-destination ${directory}`, REPOSITORY);
+  const install = 'npm install -g --offline ./runtime-enforcer-*.tgz';
+  for (const npm of [10, 11, 12] as const) {
+    const user = createUser(`tarball-${npm}`, npm, 24);
+    await user.install(install);
+    await user.run('npm uninstall -g runtime-enforcer');
+    expect(await readdir(join(user.prefix, 'bin'))).toEqual([]);
+  }
 
-    expect(await user.run(`runtime-enforcer-agent --version || rm compiled`)).toContain('libbpf-dev');
-    // The host-package suite enforces with this agent. Here it loads its addon and finds no runtime.
-    const check = `PATH=${user.path} runtime-enforcer-agent check --nri-socket-path nri.sock || true`;
-    expect(await user.run(check)).toMatch(/compiling the native addon.*^ok +kernel/ms);
-    expect(await user.run(check)).not.toContain('compiling');
-  });
+  // npm 12 runs no install script by default, and Node 22 is too old for the commands, like Node 20.
+  const user = createUser('no-scripts', 11, 20);
+  const printed = await user.run(`${install} --ignore-scripts; wpgen --help || true`);
+  await user.install(/or run: (.*)/.exec(printed)?.[1] ?? expect.fail(printed));
+});
 
-  it.each([
-    [11, ''],
-    [12, '--allow-git=all'],
-  ] as const)('npm %d installs globally from a git URL', async (npm, flags) => {
-    await createUser(`git-${npm}`, npm, 24).install(`npm install -g ${flags} ${GIT_URL}`);
-  });
-
-  it('npm 12 packs a tarball that every npm installs', async () => {
-    await createUser('packer', 12, 24).run(`npm pack --pack-destination ${directory}`, REPOSITORY);
-    const install = 'npm install -g --offline ./runtime-enforcer-*.tgz';
-    for (const npm of [10, 11, 12] as const) {
-      const user = createUser(`tarball-${npm}`, npm, 24);
-      await user.install(install);
-      await user.run('npm uninstall -g runtime-enforcer');
-      expect(await readdir(join(user.prefix, 'bin'))).toEqual([]);
-    }
-
-    // npm 12 runs no install script by default, and Node 22 is too old for the commands, like Node 20.
-    const user = createUser('no-scripts', 11, 20);
-    const printed = await user.run(`${install} --ignore-scripts; wpgen --help || true`);
-    await user.install(/or run: (.*)/.exec(printed)?.[1] ?? expect.fail(printed));
-  });
-
-  describe.each([
-    ['arm64', 'cffaedfe0c000001'],
-    ['x64', 'cffaedfe07000001'],
-  ])('on macOS for %s, where the pinned Node does not exist', (arch, machOHeader) => {
-    /** Only the scripts that choose a package of Node see macOS. The first finds no version, whatever is pinned. */
-    const preload = `const script = require('node:path').basename(process.argv[1] ?? '');
+describe.each([
+  ['arm64', 'cffaedfe0c000001'],
+  ['x64', 'cffaedfe07000001'],
+])('on macOS for %s, where the pinned Node does not exist', (arch, machOHeader) => {
+  /** Only the scripts that choose a package of Node see macOS. The first finds no version, whatever is pinned. */
+  const preload = `const script = require('node:path').basename(process.argv[1] ?? '');
     if (/^(installArchSpecificPackage|npm-hooks)/.test(script))
       Object.defineProperties(process, { platform: { value: 'darwin' }, arch: { value: '${arch}' } });
     if (script.startsWith('install') && process.platform === 'darwin') process.env.npm_config_before = '2020-01-01';`;
-    const onMac = (script: string): string =>
-      `export NODE_OPTIONS=--require=${directory}/${arch}.cjs; ${script}`;
+  const onMac = (script: string): string =>
+    `export NODE_OPTIONS=--require=${directory}/${arch}.cjs; ${script}`;
 
-    it("the plugin and npm run images use the user's Node 24, or else one for the platform", async () => {
-      const clone = join(directory, `clone-${arch}`);
-      await runHostCommand(['git', 'clone', '--quiet', REPOSITORY, clone]);
-      await writeFile(join(directory, `${arch}.cjs`), preload);
-      const user = createUser(`mac-${arch}`, 11, 24);
-      await user.install(onMac('npm install -g --install-links .'), clone);
-      expect(existsSync(join(clone, 'node_modules/node/bin/node'))).toBe(false);
-      expect(await user.run(onMac('RUNTIME_ENFORCER_ENGINE=true npm run images -- --help'), clone)).toContain(
-        'usage: npm run images',
-      );
-      expect(lock.packages).toHaveProperty([`node_modules/@esbuild/darwin-${arch}`]);
+  it("the plugin and npm run images use the user's Node 24, or else one for the platform", async () => {
+    const clone = join(directory, `clone-${arch}`);
+    await runHostCommand(['git', 'clone', '--quiet', REPOSITORY, clone]);
+    await writeFile(join(directory, `${arch}.cjs`), preload);
+    const user = createUser(`mac-${arch}`, 11, 24);
+    await user.install(onMac('npm install -g --install-links .'), clone);
+    expect(existsSync(join(clone, 'node_modules/node/bin/node'))).toBe(false);
+    expect(await user.run(onMac('RUNTIME_ENFORCER_ENGINE=true npm run images -- --help'), clone)).toContain(
+      'usage: npm run images',
+    );
+    expect(lock.packages).toHaveProperty([`node_modules/@esbuild/darwin-${arch}`]);
 
-      // This Node cannot run here, and npm installs it only by force.
-      const header =
-        'npm_config_force=true tools/host/with-setup.sh --for npm sh -c \'od -An -N8 -tx1 "$(command -v node)"\'';
-      const printed = await createUser(`old-mac-${arch}`, 10, 20).run(onMac(header), clone);
-      expect(printed.replaceAll(' ', '')).toContain(machOHeader);
-      await rm(clone, { recursive: true });
-    });
+    // This Node cannot run here, and npm installs it only by force.
+    const header =
+      'npm_config_force=true tools/host/with-setup.sh --for npm sh -c \'od -An -N8 -tx1 "$(command -v node)"\'';
+    const printed = await createUser(`old-mac-${arch}`, 10, 20).run(onMac(header), clone);
+    expect(printed.replaceAll(' ', '')).toContain(machOHeader);
+    await rm(clone, { recursive: true });
   });
-}
+});
 
 it.each(ARCHITECTURES)('the pinned Node exists for the images of $name', async ({ nodePackage }) => {
   const { version } = lock.packages['node_modules/node'];

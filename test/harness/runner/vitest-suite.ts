@@ -6,6 +6,7 @@ import { HostCommandError, runHostCommand } from '../../../tools/host/host-comma
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { findFailedCommands } from './failed-commands.ts';
 import type { SuiteReport, SuiteResult, SuiteScope } from './report.ts';
+import { SCOPE_VARIABLE } from './scope.ts';
 import { type UnitFile, parseVitestReport, WHOLE_FILE } from './vitest-results.ts';
 
 /** Runs a command in a network namespace that has only loopback. */
@@ -18,7 +19,7 @@ export async function runUnitSuite(report: SuiteReport): Promise<SuiteResult> {
 /** The tests on the cluster in memory. By name, it plays 200 companies and 200 sequences. */
 export async function runFeatureSuite(report: SuiteReport, scope: SuiteScope): Promise<SuiteResult> {
   const env = scope === 'whole' ? { SEEDS: process.env['SEEDS'] ?? '200' } : {};
-  return await runVitestSuite(report, ['--project=features'], env);
+  return await runVitestSuite(report, ['--project=features'], { ...env, [SCOPE_VARIABLE]: scope });
 }
 
 /**

@@ -26,16 +26,12 @@ const EXPECTED_LINES = [
 ];
 
 /** Checks that `npm run demo` succeeds, and that it fails when enforcement does not work. */
-export const run: RunSuite = async (report, scope) => {
+export const run: RunSuite = async (report) => {
   await runTest(report, 'shows every step and exits with 0', async () => {
     const output = await runHostCommand([process.execPath, join(import.meta.dirname, 'main.ts')]);
     requireInOrder(output, EXPECTED_LINES);
     report.note(/Done in .*/.exec(output)?.[0] ?? 'the demo printed no duration');
   });
-  if (scope === 'part') {
-    report.note('the demo with a failing step runs by name: npm test -- demo');
-    return report.result();
-  }
   await runTest(report, 'exits with 1 and the reason when an unlisted executable is not denied', async () => {
     const lines: string[] = [];
     const { exitCode } = await runDemoInGuest({ forceMonitor: true, onLine: (line) => lines.push(line) });
