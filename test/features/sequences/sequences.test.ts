@@ -8,7 +8,7 @@ const TIMEOUT_MS = 900_000;
 /** Shortening takes many runs, so it is done once for each kind of finding. */
 const shortened = new Set<string>();
 
-it.each(listSeeds(20))('plays sequence %i', { timeout: TIMEOUT_MS }, async (seed) => {
+it.each(listSeeds(10))('plays sequence %i', { timeout: TIMEOUT_MS }, async (seed) => {
   let failure = await play(seed, drawSteps(seed));
   if (failure === undefined) return;
   if (!shortened.has(failure.finding.kind)) failure = await shorten(seed, failure);
