@@ -224,6 +224,20 @@ it('names the shell commands of the one workload that is bound to a policy in pr
   expect(printed).not.toContain('shell command: date');
 });
 
+it('names the shell commands that a policy recorded when the workload was bound to it before', async () => {
+  const cluster = await startCluster();
+  const executables = { imageFiles: 'All', shells: 'Deny', violationArguments: 'Record' };
+  const spec = { mode: 'monitor', defaultRules: { executables } };
+  await cluster.apply({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: 'web' }, spec });
+  const web = await cluster.deploy('web', { policy: 'web' });
+  expect(web.exec(...WITH_OPTION)).toBe('reported');
+  await cluster.untilQuiet();
+  await cluster.run('unbind deploy/web --yes');
+  await cluster.run('policy protect web --yes');
+  await cluster.untilQuiet();
+  expect(await cluster.run('bind deploy/web web --yes')).toContain('shell command: hostname -f\n');
+});
+
 it('names the shell commands that the adoption of a trial denies', async () => {
   const cluster = await startCluster();
   const web = await cluster.deploy('web');

@@ -109,8 +109,10 @@ export async function planBinding(
     warnings.push(`${LOWERS} ${loss}`);
 
   // Prepare a warning about the recorded shell commands that the new policy would deny. Those commands are stored in
-  // the violations of the workload's earlier policies, so pair every policy of the namespace with the new spec.
-  const changes = wanted === undefined ? [] : policies.map((each) => [each, wanted.spec] as const);
+  // the violations of the workload's earlier policies, so pair every policy of the namespace with the new spec. The new
+  // policy can be one of those earlier policies, but it denies nothing for the workload until the workload is bound.
+  const current = policies.map((each) => (each.metadata.name === policy ? withoutRules(each) : each));
+  const changes = wanted === undefined ? [] : current.map((each) => [each, wanted.spec] as const);
 
   const from = before === undefined ? '' : ` (currently bound to ${quote(before)})`;
   const [verb, done, what] =
@@ -126,6 +128,12 @@ export async function planBinding(
     question: CONTINUE,
     steps: [{ write, done: [`${done} ${what}.`], would: [`Would ${verb} ${what}.`] }, rollout],
   };
+}
+
+/** Returns the policy with its violations, but with a spec that denies nothing. */
+function withoutRules(policy: WorkloadPolicy): WorkloadPolicy {
+  const noRules = { rulesByContainer: new Map(), defaultRules: undefined, exceptions: [] };
+  return { ...policy, spec: { ...policy.spec, ...noRules, mode: 'monitor' } };
 }
 
 /** Returns advice on how to bind or unbind pods that an operator creates, without relabelling a running pod. */
