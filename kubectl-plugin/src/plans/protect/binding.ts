@@ -132,8 +132,8 @@ export async function planBinding(
 
 /** Returns the policy with its violations, but with a spec that denies nothing. */
 function withoutRules(policy: WorkloadPolicy): WorkloadPolicy {
-  const noRules = { rulesByContainer: new Map(), defaultRules: undefined, exceptions: [] };
-  return { ...policy, spec: { ...policy.spec, ...noRules, mode: 'monitor' } };
+  const { defaultRules: _defaultRules, ...spec } = policy.spec;
+  return { ...policy, spec: { ...spec, mode: 'monitor', rulesByContainer: new Map(), exceptions: [] } };
 }
 
 /** Returns advice on how to bind or unbind pods that an operator creates, without relabelling a running pod. */
