@@ -1,5 +1,7 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { CLUSTER_POLICIES, POLICIES } from '../cluster/objects.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import { writeManifests } from '../testing/image-example.ts';
@@ -51,6 +53,20 @@ it.each(['other', 'clusterworkloadpolicy/other'])(
     expect((await cluster.run(`policy diff -f ${file}`)).code).toBe(0);
   },
 );
+
+it('compares a policy with a pipe, which can be read only once', async () => {
+  const cluster = createFakeCluster();
+  cluster.put(POLICIES, policy('mail'));
+  const changed = policy('mail', { rulesByContainer: { main: { executables: { allowed: ['/other'] } } } });
+  // The shell keeps open the pipe that it would pass to the plugin for `-f <(cat FILE)`.
+  const script = 'exec 3< <(cat "$0"); echo ready; read';
+  const shell = spawn('bash', ['-c', script, writeManifests(changed)]);
+  onTestFinished(() => void shell.stdin.end());
+  await once(shell.stdout, 'data');
+
+  const { code, stdout } = await cluster.run(`policy diff queue -f /proc/${shell.pid}/fd/3`);
+  expect([code, stdout]).toEqual([3, expect.stringContaining('/other')]);
+});
 
 const rules = (executables: object) => ({ executables });
 const commands = (...lines: readonly string[]) =>

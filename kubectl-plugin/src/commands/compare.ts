@@ -1,3 +1,4 @@
+import { stat } from 'node:fs/promises';
 import { shortName, proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
@@ -145,11 +146,12 @@ function printDifferences(
 
 /**
  * Returns whether the operand of `policy diff NAME -f PATH` refers to a cluster policy, judging by the operand's type
- * prefix or by the policies in the file. Standard input is not inspected, because it can be read only once.
+ * prefix or by the policies in the file. Standard input and pipes are not inspected, because they can be read only
+ * once.
  */
 async function namesClusterPolicy(path: string, operand: string): Promise<boolean> {
   if (isClusterPolicyOperand(operand)) return true;
-  if (path === '-') return false;
+  if (path === '-' || (await stat(path).catch(() => undefined))?.isFIFO() === true) return false;
   const manifests = await readManifests([path]).catch(() => []);
   const policies = manifests.filter(isMeantAsPolicy);
   const named = policies.filter(({ name }) => name === operand);
