@@ -10,6 +10,7 @@ import { parse } from 'yaml';
 import { REPOSITORY } from '../../tools/host/repository.ts';
 import { documentBlocks, typedCommands } from '../harness/checks/document-blocks.ts';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
+import { withoutLikelyUser } from '../harness/whole-cluster/example-lines.ts';
 import { missingLine, parseSections, type PlayedCommand } from '../harness/whole-cluster/played-document.ts';
 
 type Cluster = Awaited<ReturnType<typeof startCluster>>;
@@ -39,7 +40,10 @@ function blocksOf(page: string, language: string): string[] {
 async function play(cluster: Cluster, { command, expected }: PlayedCommand): Promise<number> {
   await cluster.untilQuiet();
   const { code, stdout, stderr } = await cluster.tryRun(command.slice(PLUGIN.length));
-  expect(missingLine(expected, stdout, stderr), `$ ${command}\n${stdout}${stderr}`).toBeUndefined();
+  expect(
+    missingLine(withoutLikelyUser(expected), stdout, stderr),
+    `$ ${command}\n${stdout}${stderr}`,
+  ).toBeUndefined();
   return code;
 }
 

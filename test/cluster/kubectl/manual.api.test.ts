@@ -7,6 +7,7 @@ import { parse } from 'yaml';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { type DocumentBlock, documentBlocks, typedCommands } from '../../harness/checks/document-blocks.ts';
 import { type SimulatedNode, startSimulatedNode } from '../../harness/plugin/simulated-node.ts';
+import { withoutLikelyUser } from '../../harness/whole-cluster/example-lines.ts';
 import { pageSections } from '../../harness/whole-cluster/page-player.ts';
 import { missingLine, type PlayedSection } from '../../harness/whole-cluster/played-document.ts';
 
@@ -43,7 +44,7 @@ async function play({ title, parts }: PlayedSection): Promise<void> {
     const reported = REPORTED[title];
     if (reported !== undefined && part.command.startsWith(`${PLUGIN}violations`))
       await node.violated(reported[0], 'web', reported[1], reported[2], WEB);
-    await run(part.command, part.expected);
+    await run(part.command, withoutLikelyUser(part.expected));
   }
 }
 

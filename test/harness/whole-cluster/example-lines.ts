@@ -47,6 +47,19 @@ export function toLinePatterns(lines: readonly string[]): LinePattern[] {
   return patterns;
 }
 
+/**
+ * Removes the column LIKELY USER from the lines of an example. It is for tests in which no `kubectl exec` reaches the
+ * controller's webhook, so that the plugin does not print that column.
+ */
+export function withoutLikelyUser(lines: readonly string[]): string[] {
+  let column = -1;
+  return lines.map((line) => {
+    const cells = line.split(COLUMN_GAP);
+    if (column < 0) column = cells.indexOf('LIKELY USER');
+    return column < 0 ? line : cells.toSpliced(column, 1).join('   ');
+  });
+}
+
 function toSource(text: string): string {
   let source = '';
   for (const [token, ...kinds] of text.matchAll(TOKEN)) {
