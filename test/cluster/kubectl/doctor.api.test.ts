@@ -350,8 +350,12 @@ describe('the webhook CA', () => {
   if (!IS_WHOLE_SUITE) return;
 
   it.each([
-    [3, 'warning', 'The certificate expires in 2 days'],
-    [-1, 'error', 'The certificate has expired'],
+    [
+      3,
+      'warning',
+      'The certificate expires in 2 days, and should have been renewed by now. Find out why it was not renewed, because connections that depend on the certificate fail once it has expired. To repair this:',
+    ],
+    [-1, 'error', 'The certificate has expired, so connections that depend on it fail. To repair this:'],
   ])('is reported %d days before it expires', async (days, severity, text) => {
     const install = 'helm upgrade runtime-enforcer charts/runtime-enforcer -n runtime-enforcer';
     expect(

@@ -256,7 +256,7 @@ it("refuses a tenant's annotations that leave a managed policy no room", async (
   const key = `${GROUP}/acknowledge-x`;
   const many = Object.fromEntries(Array.from({ length: 401 }, (_, index) => [`${key}${index}`, 'x']));
   for (const annotations of [{ [key]: 'é'.repeat(61_000) }, many])
-    expect(await annotate(annotations, 1)).toContain('at most 400 annotations with 120000 bytes');
+    expect(await annotate(annotations, 1)).toContain('at most 400 annotations, with 120000 bytes');
   await annotate({ [key]: 'x'.repeat(110_000) }, 0);
   await annotate({ [key]: null }, 0);
 });
