@@ -10,6 +10,8 @@ const ISOLATED = [
   'lib/api/src/credentials/credential-candidates.test.ts',
   // Node reads the system's certificate authorities once in a process.
   'lib/kube/src/pooled-config.test.ts',
+  // It lets the next read of its process fail, which must not be a read of another test.
+  'agent/src/standalone/directory-scan.test.ts',
 ];
 
 export default defineConfig({

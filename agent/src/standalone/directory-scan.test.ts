@@ -1,10 +1,17 @@
-import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
+import { type FileHandle, mkdtemp, open, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createDirectoryScan, DEBOUNCE_MS } from './directory-scan.ts';
 
-vi.mock('node:fs/promises', { spy: true });
+/** Lets the next read through any file handle fail, as a disk or a network file system can for a moment. */
+async function failNextRead(): Promise<void> {
+  const handle = await open(import.meta.filename);
+  await handle.close();
+  const read = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'read');
+  read.mockRejectedValueOnce(Object.assign(new Error('i/o error'), { code: 'EIO' }));
+  onTestFinished(() => read.mockRestore());
+}
 
 it('reads an unchanged file again after a read has failed', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-scan-'));
@@ -15,9 +22,9 @@ it('reads an unchanged file again after a read has failed', async () => {
   onTestFinished(() => void vi.useRealTimers());
   const files = createDirectoryScan(directory);
 
-  vi.mocked(open).mockRejectedValueOnce(Object.assign(new Error('too many open files'), { code: 'EMFILE' }));
+  await failNextRead();
   expect((await files.scan()).changes).toEqual([
-    { file: 'web.yaml', kind: 'unreadable', problem: 'too many open files' },
+    { file: 'web.yaml', kind: 'unreadable', problem: 'i/o error' },
   ]);
   expect((await files.scan()).changes).toMatchObject([{ file: 'web.yaml', kind: 'content' }]);
   expect((await files.scan()).changes).toEqual([]);
