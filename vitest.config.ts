@@ -10,7 +10,7 @@ const ISOLATED = [
   'lib/api/src/credentials/credential-candidates.test.ts',
   // Node reads the system's certificate authorities once in a process.
   'lib/kube/src/pooled-config.test.ts',
-  // It lets the next read of its process fail, which must not be a read of another test.
+  // This test makes the next file read of the process fail. In a shared process, that could be a read of another test.
   'agent/src/standalone/directory-scan.test.ts',
 ];
 

@@ -17,7 +17,8 @@ it('reads an unchanged file again after a read has failed', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-scan-'));
   onTestFinished(async () => await rm(directory, { recursive: true }));
   await writeFile(join(directory, 'web.yaml'), 'kind: WorkloadPolicy\n');
-  // A file that has just been written is always read twice, so let the file be old.
+  // The scanner always reads a file again that has just been written, which would hide a missing retry. So move the
+  // clock forward, to make the file look old.
   vi.setSystemTime(Date.now() + 10 * DEBOUNCE_MS);
   onTestFinished(() => void vi.useRealTimers());
   const files = createDirectoryScan(directory);

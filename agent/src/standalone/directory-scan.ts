@@ -94,7 +94,7 @@ export function createDirectoryScan(directory: string): DirectoryScan {
     entry.changingSince = undefined;
     // A scan skips a file whose `signature` of size and timestamps is unchanged. But a file that changed only just now
     // may change again without getting a new timestamp. Store an empty signature for such a file, so that the next scan
-    // reads it again. Do that after a failed read too, because the cause can be temporary.
+    // reads it again. Also store an empty signature after a failed read, because the failure can be temporary.
     entry.signature = !read.ok || (changedMsAgo >= 0 && changedMsAgo < DEBOUNCE_MS) ? '' : signature;
     if (!read.ok) return unreadable(file, entry, read.problem);
     entry.problem = '';
