@@ -18,6 +18,7 @@ export const UNTAGGED_RELEASES = [
   { name: '0.6.0', version: '0.6.0', commit: '5ede1cec65170d9077c1830eca608393cb4461fe' },
   { name: '0.7.0', version: '0.7.0', commit: 'aa1f6e1ad50cf37a06b4dda7cd3d6ffd1a76b29d' },
   { name: '0.8.0', version: '0.8.0', commit: '44d050fc4396ce6ff8c9209f830252d3d68f7b63' },
+  { name: '0.9.0', version: '0.9.0', commit: '364d2084421a39a20c2eec645b6f90d1a2d63da3' },
 ] as const;
 
 export type UntaggedRelease = (typeof UNTAGGED_RELEASES)[number];

@@ -69,6 +69,7 @@ const VALUE_CASES = {
   '0.6.0': 'test/cluster/chart/value-cases.ts',
   '0.7.0': 'test/cluster/chart/value-cases.ts',
   '0.8.0': 'test/cluster/chart/value-cases.ts',
+  '0.9.0': 'test/cluster/chart/value-cases.ts',
 } as const;
 
 /**

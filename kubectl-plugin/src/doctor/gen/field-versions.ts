@@ -1,7 +1,19 @@
 // npm run generate writes this file from the CRDs and the released interface.
 
 export const FIELD_VERSIONS = {
-  versions: ['0.1.0', '0.1.0+2', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'],
+  versions: [
+    '0.1.0',
+    '0.1.0+2',
+    '0.2.0',
+    '0.3.0',
+    '0.4.0',
+    '0.5.0',
+    '0.6.0',
+    '0.7.0',
+    '0.8.0',
+    '0.9.0',
+    '0.9.1',
+  ],
   fields: [
     {
       kind: 'WorkloadPolicy',
