@@ -1,38 +1,63 @@
-// Renders the values that the manual recommends for production, as the manual prints them.
+// Tests the chart's values for production, alone and together with the values that the guide prints.
 import { readFileSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
+import { expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
 import { objectsOf, podOf } from '../../harness/chart/component-values.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
-import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { documentBlocks } from '../../harness/checks/document-blocks.ts';
+import { helmBinary } from '../../../tools/host/helm-binary.ts';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
+import { CHART, REPOSITORY } from '../../../tools/host/repository.ts';
 
-/** Parses the YAML block of a page that contains the given word. */
-function readValues(page: string, word: string): object {
-  const text = readFileSync(join(REPOSITORY, 'docs', page), 'utf8');
-  const blocks = Array.from(text.matchAll(/^```yaml\n(.*?)^```/gms), ([, block = '']) => block);
-  return parse(
-    blocks.find((block) => block.includes(word)) ?? expect.fail(`${page} lacks ${word}`),
-  ) as object;
-}
+const SHIPPED = parse(readFileSync(join(CHART, 'values-production.yaml'), 'utf8')) as object;
+const GUIDE = readFileSync(join(REPOSITORY, 'docs/guides/production.md'), 'utf8');
 
-it('makes only the agent critical, replaces it node by node, and adds the quota that GKE requires', async () => {
-  const values = {
-    ...readValues('guides/production.md', 'priorityClassName'),
-    ...readValues('operate/platforms.md', 'ResourceQuota'),
-  };
-  const rendered = await renderChart({ namespace: 'security', values });
+it('makes only the agent critical, replaces a tenth of the agents at a time, and runs two controllers', async () => {
+  const rendered = await renderChart({ values: SHIPPED });
 
-  expect(podOf('agent', 'priorityClassName')(rendered)).toBe('system-node-critical');
+  expect(podOf('agent', 'priorityClassName')(rendered)).toBe('system-cluster-critical');
   expect(podOf('controller', 'priorityClassName')(rendered)).toBe('runtime-enforcer-priorityclass');
   expect(objectsOf(rendered, 'PriorityClass')).toMatchObject([
     { metadata: { name: 'runtime-enforcer-priorityclass' } },
   ]);
   expect(objectsOf(rendered, 'DaemonSet')).toMatchObject([
-    { spec: { updateStrategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } } } },
+    { spec: { updateStrategy: { rollingUpdate: { maxSurge: '10%', maxUnavailable: 0 } } } },
   ]);
-  const scope = { scopeName: 'PriorityClass', operator: 'In', values: ['system-node-critical'] };
+  expect(podOf('agent', 'containers')(rendered)).toMatchObject([
+    { args: expect.arrayContaining(['--denial-error=EACCES']) as unknown },
+  ]);
+  const controller = rendered.find(({ template }) => template === 'templates/controller/deployment.yaml');
+  expect(controller?.object).toMatchObject({ spec: { replicas: 2 } });
+  expect(objectsOf(rendered, 'PodDisruptionBudget')).toMatchObject([{ spec: { maxUnavailable: 1 } }]);
+});
+
+it("takes the guide's own values beside the file, with GKE's quota for both critical classes", async () => {
+  const blocks = documentBlocks(GUIDE).filter(({ language }) => language === 'yaml');
+  const adapted = parse(blocks.map(({ text }) => text).join('\n')) as object;
+  expect(Object.keys(adapted).filter((key) => key in SHIPPED)).toEqual([]);
+
+  const rendered = await renderChart({ namespace: 'security', values: { ...SHIPPED, ...adapted } });
+
+  const values = ['system-cluster-critical', 'system-node-critical'];
+  const scope = { scopeName: 'PriorityClass', operator: 'In', values };
   expect(objectsOf(rendered, 'ResourceQuota')).toMatchObject([
     { metadata: { namespace: 'security' }, spec: { scopeSelector: { matchExpressions: [scope] } } },
   ]);
+});
+
+it('packages the values files that the guide passes to Helm', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-package-'));
+  onTestFinished(async () => await rm(directory, { recursive: true }));
+  await runHostCommand([await helmBinary(printProgress), 'package', CHART, '--destination', directory]);
+  const archive = join(directory, `runtime-enforcer-${PRODUCT_VERSION}.tgz`);
+  const packaged = (await runHostCommand(['tar', '-tzf', archive])).split('\n');
+
+  const passed = Array.from(GUIDE.matchAll(/-f charts\/(\S+)/g), ([, file]) => file);
+  expect(passed).toContain('runtime-enforcer/values-production.yaml');
+  expect(packaged).toEqual(expect.arrayContaining(passed));
 });
