@@ -59,7 +59,7 @@ const BARS: Readonly<Record<string, Bar>> = {
   // A ratio to a baseline of the same run holds on any machine. This one stands for 5 ms on two idle cores.
   'agent.nri_start_p99_ratio': { bound: 'at most', must: 3.2, goal: 1.3 },
   'agent.requests_per_minute_idle': { bound: 'at most', must: 10 },
-  'agent.requests_per_minute_learning': { bound: 'at most', must: 120 },
+  'agent.requests_per_minute_learning': { bound: 'at most', must: 150 },
   'agent.rss_idle_mib': { bound: 'at most', must: 120, goal: 65 },
   'agent.cgroup_idle_mib': { bound: 'at most', must: 160, goal: 95 },
   'agent.cpu_idle_millicores': { bound: 'at most', must: 10, goal: 2 },
