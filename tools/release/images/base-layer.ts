@@ -36,6 +36,8 @@ export async function createBaseLayer(
 ): Promise<ImagePart> {
   const files: readonly PackagedFile[] = [
     { packageName: 'base-files', path: 'etc/os-release' },
+    // Trivy recognises Debian only by this file.
+    { packageName: 'base-files', path: 'etc/debian_version' },
     ...(await commonLicenses(packages)),
     ...(await sharedLibraries([node.program], architecture, packages)),
   ];

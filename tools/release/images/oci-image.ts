@@ -63,7 +63,8 @@ export function toLayer(archive: Buffer, compression: 'none' | 'gzip'): Layer {
 }
 
 /**
- * Creates a reproducible archive in the OCI image layout, which `ctr images import` and skopeo can read.
+ * Creates a reproducible archive in the OCI image layout, which `ctr images import` and skopeo can read. The archive also
+ * has the `manifest.json` of `docker save`, because Docker's classic image store and Trivy read only that file.
  *
  * @param ref the full reference, such as `test.local/pause:1`
  */
@@ -76,7 +77,7 @@ export async function createOciImage(
   const blobs = new Map<string, TarEntry>();
   const add = (mediaType: string, content: Buffer): Descriptor => {
     const digest = digestOf(content);
-    const path = `blobs/${digest.replace(':', '/')}`;
+    const path = blobPath({ digest });
     blobs.set(path, { kind: 'file', path, mode: 0o644, content });
     return { mediaType, digest, size: content.length };
   };
@@ -104,12 +105,16 @@ export async function createOciImage(
       },
     },
   ]);
+  const dockerManifest = [
+    { Config: blobPath(config), RepoTags: [ref], Layers: layerDescriptors.map(blobPath) },
+  ];
   const tar = await createTarArchive([
     { kind: 'file', path: 'oci-layout', mode: 0o644, content: json({ imageLayoutVersion: '1.0.0' }) },
     { kind: 'file', path: 'index.json', mode: 0o644, content: index.content },
     { kind: 'directory', path: 'blobs', mode: 0o755 },
     { kind: 'directory', path: 'blobs/sha256', mode: 0o755 },
     ...blobs.values(),
+    { kind: 'file', path: 'manifest.json', mode: 0o644, content: json(dockerManifest) },
   ]);
   return { digest: manifest.digest, tar };
 }
@@ -117,6 +122,11 @@ export async function createOciImage(
 export function createIndex(manifests: readonly Descriptor[]): { content: Buffer; descriptor: Descriptor } {
   const content = json({ schemaVersion: 2, mediaType: INDEX_TYPE, manifests });
   return { content, descriptor: { mediaType: INDEX_TYPE, digest: digestOf(content), size: content.length } };
+}
+
+/** Returns the path of a blob within an OCI image layout. */
+export function blobPath({ digest }: Pick<Descriptor, 'digest'>): string {
+  return `blobs/${digest.replace(':', '/')}`;
 }
 
 function configOf({

@@ -15,10 +15,14 @@ export async function packageFiles(
   files: readonly PackagedFile[],
   packages: UnpackedPackages,
 ): Promise<readonly TarEntry[]> {
-  const entries: TarEntry[] = [];
+  // The target of a link can also be among `files`, or be the target of another link. It is added only once.
+  const byPath = new Map<string, TarEntry>();
   for (const { packageName, path } of files) {
-    entries.push(...(await fileWithLinks(packages.directoryOf(packageName), path)));
+    for (const entry of await fileWithLinks(packages.directoryOf(packageName), path)) {
+      byPath.set(entry.path, entry);
+    }
   }
+  const entries = [...byPath.values()];
   for (const name of packagesOf(files)) entries.push(...(await packageNotice(name, packages)));
   return entries;
 }

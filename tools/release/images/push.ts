@@ -7,7 +7,7 @@ import { runHostCommand } from '../../host/host-command.ts';
 import { printProgress } from '../../host/progress.ts';
 import type { RegistryPath } from '../registry.ts';
 import { buildImages, type BuiltImage } from './build.ts';
-import { createIndex, type Descriptor } from './oci-image.ts';
+import { blobPath, createIndex, type Descriptor } from './oci-image.ts';
 import type { ImageProgram } from './programs.ts';
 
 export interface PushedImage {
@@ -68,7 +68,7 @@ async function pushIndex(
       }
     }
     const { content, descriptor } = createIndex(manifests);
-    await writeFile(join(layout, 'blobs', descriptor.digest.replace(':', '/')), content);
+    await writeFile(join(layout, blobPath(descriptor)), content);
     await writeFile(join(layout, 'index.json'), createIndex([descriptor]).content);
     const flags = ['--all', '--preserve-digests', '--retry-times=3', `--authfile=${loginFile}`];
     if (registry.isPlainHttp) flags.push('--dest-tls-verify=false');

@@ -32,6 +32,16 @@ it('is the same for the same entries', async () => {
   expect((await createTarArchive(ENTRIES)).equals(await createTarArchive(ENTRIES))).toBe(true);
 });
 
+it.each<TarEntry>([
+  { kind: 'file', path: 'bin/a', mode: 0o644, content: Buffer.alloc(0) },
+  { kind: 'directory', path: 'bin', mode: 0o755 },
+  { kind: 'symlink', path: 'bin', target: 'usr/bin' },
+])('refuses a $kind whose path it has already written', async (entry) => {
+  await expect(createTarArchive([...ENTRIES, entry])).rejects.toThrow(
+    `the path "${entry.path}" is listed twice`,
+  );
+});
+
 it('holds names and link targets beyond the limits of ustar', async () => {
   const long = 'x'.repeat(101);
   const archive = await createTarArchive([{ kind: 'symlink', path: long, target: long }]);

@@ -11,10 +11,17 @@ export type TarEntry =
 /**
  * Creates a tar archive with the entries in the given order. All entries get the same owner and time, so the same
  * entries always give the same bytes.
+ *
+ * @throws Error if two entries have the same path, because Docker, Podman and CRI-O refuse to unpack such a layer
  */
 export async function createTarArchive(entries: readonly TarEntry[]): Promise<Buffer> {
   const archive = pack();
+  const written = new Set<string>();
   for (const entry of entries) {
+    if (written.has(entry.path)) {
+      throw new Error(`the path ${JSON.stringify(entry.path)} is listed twice for one archive`);
+    }
+    written.add(entry.path);
     const header = {
       name: entry.kind === 'directory' ? `${entry.path}/` : entry.path,
       type: entry.kind === 'hardlink' ? 'link' : entry.kind,
