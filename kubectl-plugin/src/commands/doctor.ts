@@ -13,7 +13,7 @@ import { type Finding, itemsOf } from '../doctor/facts.ts';
 import { gatherFacts } from '../doctor/gather-facts.ts';
 import { checkNodes, mergeNodeFindings } from '../doctor/node-check.ts';
 import { checkRollback, fieldsAfter } from '../doctor/rollback-check.ts';
-import { startupLines } from '../doctor/startup-checks.ts';
+import { rebootLines, startupLines } from '../doctor/startup-checks.ts';
 import { checkUncheckedContainers } from '../doctor/unchecked-containers.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
@@ -84,10 +84,10 @@ const examineInstallation: Examine = async ({ connect }, options) => {
   const isQuiet = waiting.length === 0 || findings.some(({ severity }) => severity === 'error');
   const rollout = `A rollout is in progress, so the nodes have not yet confirmed the policies of ${counted(waiting.length, 'pod')}.`;
   // `startupLines` says whether pods can start before the agent on a new or rebooted node. That text rarely changes
-  // between runs. So if the agents have no problem, it is printed only with `-o wide`, or if some containers run
-  // unchecked.
+  // between runs. So if the agents have no problem, it is printed in full only with `-o wide`, or if some containers
+  // run unchecked.
   const isWanted = options.text('output') === 'wide' || checkUncheckedContainers(facts).length > 0;
-  const startup = isWanted ? startupLines(facts) : [];
+  const startup = isWanted ? startupLines(facts) : rebootLines(facts);
   return { findings, lines: isQuiet ? startup : [...startup, rollout] };
 };
 

@@ -2,7 +2,7 @@ import { REQUIRED_PLUGINS_ANNOTATION } from '@runtime-enforcer/api/platform/requ
 import { describe, expect, it } from 'vitest';
 import { findings, healthy, known, node, pod } from '../testing/doctor-facts.ts';
 import type { ClusterFacts } from './facts.ts';
-import { startupLines } from './startup-checks.ts';
+import { rebootLines, startupLines } from './startup-checks.ts';
 
 const KEY = 'example.org/new';
 const controller = (...args: string[]) => ({
@@ -69,6 +69,9 @@ describe('the window on new and rebooted nodes', () => {
       /^New and rebooted nodes: Pods wait .* if NRI's validator is enabled .* does not apply to 2 pods that/,
     ],
   ])('with %s', async (_, change, expected) => {
-    expect(startupLines({ ...(await healthy()), ...change }).join('\n')).toMatch(expected);
+    const facts = { ...(await healthy()), ...change };
+    const lines = startupLines(facts).join('\n');
+    expect(lines).toMatch(expected);
+    expect(rebootLines(facts)).toHaveLength(lines.includes('Pods can restart before the agent') ? 2 : 0);
   });
 });

@@ -5,7 +5,8 @@ import {
 } from '@runtime-enforcer/api/platform/container-runtime';
 import { AGENT_PLUGIN, pluginRequirement } from '@runtime-enforcer/api/platform/required-plugins';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { labelsOf, type Pod, textsOf } from '../base/kube-types.ts';
+import { labelsOf, type Node, type Pod, textsOf } from '../base/kube-types.ts';
+import { pluginPrefix } from '../base/programs.ts';
 import { counted } from '../output/named.ts';
 import { type ClusterFacts, controllerFlag, type Finding, itemsOf } from './facts.ts';
 import { toInspectCommand } from './stalled-pods.ts';
@@ -43,13 +44,21 @@ export function checkStartupTaints(facts: ClusterFacts): readonly Finding[] {
   return [{ ...base, message, repair: toInspectCommand(controller, facts) }];
 }
 
-/**
- * Returns lines that say whether pods with a policy can start before the agent on a new or rebooted node, and how to
- * prevent that.
- */
-export function startupLines(facts: ClusterFacts): readonly string[] {
+/** What lets pods with a policy start before the agent. */
+interface EarlyStarts {
+  /** The pods that do not tell the container runtime to wait for the agent. */
+  readonly early: readonly Pod[];
+  /** Those of `early` that could wait, because the node does not need them before its agent can start. */
+  readonly others: readonly Pod[];
+  readonly withoutValidator: readonly Node[];
+  /** Whether every pod that can wait for the agent does so, provided that NRI's validator is enabled. */
+  readonly isRequired: boolean;
+}
+
+/** Returns undefined if no pod has a policy, or if the controller's pods or the nodes are unknown. */
+function findEarlyStarts(facts: ClusterFacts): EarlyStarts | undefined {
   const pods = itemsOf(facts.boundPods);
-  if (pods.length === 0 || itemsOf(facts.controllers).length === 0 || !facts.nodes.ok) return [];
+  if (pods.length === 0 || itemsOf(facts.controllers).length === 0 || !facts.nodes.ok) return undefined;
   const exempt = ['kube-system', ...(controllerFlag(facts, 'exempt-namespaces')?.split(',') ?? [])];
   const early = pods.filter((pod) => !requiresAgent(pod));
   const others = early.filter((pod) => !isEssential(pod, exempt));
@@ -57,8 +66,32 @@ export function startupLines(facts: ClusterFacts): readonly string[] {
     const runtime = parseNodeRuntime(status?.nodeInfo?.containerRuntimeVersion ?? '');
     return runtime !== undefined && hasValidator(runtime) === false;
   });
+  return {
+    early,
+    others,
+    withoutValidator,
+    isRequired: others.length === 0 && withoutValidator.length === 0,
+  };
+}
+
+/** Returns the short form of {@link startupLines} for the usual output. It is empty if the pods wait for the agent. */
+export function rebootLines(facts: ClusterFacts): readonly string[] {
+  if (findEarlyStarts(facts)?.isRequired !== false) return [];
+  return [
+    'After a node reboots, its pods can start before the agent, and run unchecked.',
+    `To see how to prevent that: ${pluginPrefix()} doctor -o wide`,
+  ];
+}
+
+/**
+ * Returns lines that say whether pods with a policy can start before the agent on a new or rebooted node, and how to
+ * prevent that.
+ */
+export function startupLines(facts: ClusterFacts): readonly string[] {
+  const starts = findEarlyStarts(facts);
+  if (starts === undefined) return [];
+  const { early, others, withoutValidator, isRequired } = starts;
   const taint = controllerFlag(facts, 'startup-taint');
-  const isRequired = others.length === 0 && withoutValidator.length === 0;
   const essential =
     early.length === 0
       ? ''

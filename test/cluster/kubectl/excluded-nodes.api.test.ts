@@ -151,7 +151,7 @@ it('shows their pods as not enforceable, with the reason', async () => {
   expect(scraped).not.toMatch(/_(silent_node|startup_taint)\{/);
 
   const report = await run('kubectl runtime-enforcer doctor');
-  expect(report).toContain('No problems found.');
+  expect(report).toMatch(/\nAfter a node reboots, .*\n.* doctor -o wide\nNo problems found\.\n$/);
   for (const [node, reason] of Object.entries(REASONS))
     expect(report).toContain(
       `node ${node}: No agent is expected here, because ${reason}. Policies are therefore not enforceable for 1 pod`,
