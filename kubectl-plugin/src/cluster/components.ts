@@ -33,7 +33,8 @@ export const MUTATING_WEBHOOKS: Resource = {
 /** The resource of the bindings that activate the chart's ValidatingAdmissionPolicies. */
 export const GUARD_BINDINGS: Resource = { ...MUTATING_WEBHOOKS, plural: 'validatingadmissionpolicybindings' };
 
-function namespacesOf(configurations: readonly KubeObject[]): readonly string[] {
+/** Returns the namespaces of the Services that these webhook configurations call. */
+export function namespacesOf(configurations: readonly KubeObject[]): readonly string[] {
   return configurations
     .flatMap((each) => listOf(unchecked<V1MutatingWebhookConfiguration>(each).webhooks))
     .flatMap(({ clientConfig }) => textOf(clientConfig?.service?.namespace) || []);
@@ -50,8 +51,8 @@ export interface Components extends Readonly<Record<ComponentName, Pod[]>> {
 }
 
 /**
- * Lists the pods of the agent, the controller and the debugger. Pods that have ended are left out, unless such a pod is
- * the newest agent pod of its node. The newest ready controller pod comes first, because its arguments best show the
+ * Lists the pods of the agent, the controller and the debugger. Pods that have ended are left out, except an agent pod
+ * that has not been replaced yet. The newest ready controller pod comes first, because its arguments best show the
  * current configuration.
  * @throws ApiError if the user may not list pods in all namespaces
  */
@@ -108,18 +109,27 @@ function isLeftover(pod: Pod): boolean {
 }
 
 /**
- * Leaves out the agent pods that have ended and been replaced. An ended pod is kept if it is the newest on its node,
- * because its status then says why no agent runs there.
+ * Leaves out the agent pods that have ended and been replaced. The newest ended pod of a node is kept until the kubelet
+ * has accepted a newer pod, because its status says why no agent runs there. A pod that merely exists is no replacement:
+ * with `maxSurge`, Kubernetes creates the next pod as soon as the kubelet has rejected the previous pod.
  */
 function withoutReplacedAgents(agents: readonly Pod[]): Pod[] {
-  const byNode = Map.groupBy(agents, nodeOf);
-  const isNewest = (pod: Pod): boolean =>
-    (byNode.get(nodeOf(pod)) ?? []).every(
-      (other) =>
-        createdMsOf(other) < createdMsOf(pod) ||
-        (createdMsOf(other) === createdMsOf(pod) && isFinished(other)),
-    );
-  return agents.filter((pod) => !isFinished(pod) || isNewest(pod));
+  const newest = new Set<Pod | undefined>();
+  for (const pods of Map.groupBy(agents, nodeOf).values()) {
+    const byAge = pods
+      .filter((pod) => !isAwaitingKubelet(pod))
+      .toSorted(
+        (one, other) =>
+          createdMsOf(other) - createdMsOf(one) || Number(isFinished(one)) - Number(isFinished(other)),
+      );
+    newest.add(byAge[0]);
+  }
+  return agents.filter((pod) => !isFinished(pod) || newest.has(pod));
+}
+
+/** Returns whether no kubelet has accepted or rejected a pod yet. */
+export function isAwaitingKubelet({ status }: Pod): boolean {
+  return status?.phase === 'Pending' && status.startTime === undefined;
 }
 
 /** Orders the controller pods so that ready pods come first, and newer pods come before older ones. */

@@ -7,32 +7,35 @@ import {
   VALIDATOR_SINCE,
 } from '@runtime-enforcer/api/platform/container-runtime';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
-import { isReady, nodeOf } from '../cluster/components.ts';
+import { isAwaitingKubelet, isReady, nodeOf } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
 import { counted, shortList } from '../output/named.ts';
 import { filterLines } from '../output/shell-word.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, type Known, type Problem } from './facts.ts';
 import { findPullFailures } from './image-checks.ts';
 import { checkExpiry } from './installation-checks.ts';
-import { describePodState, isUnreachable, toInspectCommand } from './stalled-pods.ts';
+import { describePodState, intendedNodeOf, isUnreachable, toInspectCommand } from './stalled-pods.ts';
 import { withChartRepair } from './chart-repair.ts';
+import { checkAgentSelector } from './agent-selector.ts';
+import { checkNodePressure, isRejectedForPressure } from './node-pressure.ts';
 import { checkRefusedAgents, missingDriverCause } from './platform-checks.ts';
 import { hasWorkingAgent, isInRollout, isJoining, isLeaving, servedNodes } from './progress.ts';
 import { kubectlPrefix } from '../base/programs.ts';
+
+const AGENT_ERROR = { check: 'agents', severity: 'error' } as const;
 
 /**
  * Reports nodes that should have a ready agent but have none. The check makes allowances for a rollout of the agent,
  * and for nodes that are joining or leaving.
  */
 export function checkAgents(facts: ClusterFacts): readonly Finding[] {
-  const { agents, nodes, agentMetrics } = facts;
+  const { agents, nodes } = facts;
   if (!agents.ok) return [];
-  const base = { check: 'agents', severity: 'error' } as const;
-  const refusals = checkRefusedAgents(facts);
-  if (agents.value.length === 0 && refusals.length === 0)
+  const ofDaemonSet = [...checkRefusedAgents(facts), ...checkAgentSelector(facts)];
+  if (agents.value.length === 0 && ofDaemonSet.length === 0)
     return [
       {
-        ...base,
+        ...AGENT_ERROR,
         subject: 'agent',
         ...withChartRepair(
           facts,
@@ -44,35 +47,21 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
     .filter(isUnreachable)
     .map(({ metadata }) => metadata.name)
     .filter((name) => !isLeaving(name, facts) && !isJoining(name, facts));
-  const findings: Finding[] = [...refusals, ...reportUnreachableNodes(unreachable)];
-  // A pending agent whose image cannot be pulled is skipped here, because `checkImages` reports it.
-  const lacksImage = (pod: Pod): boolean =>
-    pod.status?.phase === 'Pending' && findPullFailures(pod).length > 0;
-  const isExpected = (agent: Pod): boolean =>
-    isLeaving(nodeOf(agent), facts) ||
-    (isInRollout(agent, facts) && (isJoining(nodeOf(agent), facts) || !missingDriverCause(facts, agent)));
-  const isWorking = hasWorkingAgent(facts);
-  const unready = agents.value.filter(
-    (each) => !isReady(each) && !lacksImage(each) && !unreachable.includes(nodeOf(each)),
-  );
-  for (const agent of unready.filter((each) => !isWorking || !isExpected(each))) {
-    const advice = nriAdvice(nodes, agent);
-    const samples = itemsOf(parseMetrics(agentMetrics.get(objectKey(agent))));
-    const cause =
-      missingDriverCause(facts, agent) ??
-      whyNotReady(agent, samples, advice) ??
-      describeUnreadyAgent(agent, facts);
-    findings.push({ ...base, subject: `agent ${objectKey(agent)} on node ${nodeOf(agent)}`, ...cause });
-  }
-  // If the API server refuses to create the agent's pods, `doctor` already reports that error. Do not also report each
-  // node that lacks an agent.
-  if (refusals.length > 0) return findings;
-  const covered = new Set([...agents.value.map(nodeOf), ...unreachable]);
+  const findings: Finding[] = [
+    ...ofDaemonSet,
+    ...reportUnreachableNodes(unreachable),
+    ...checkNodePressure(facts),
+    ...reportUnreadyAgents(facts, unreachable),
+  ];
+  // If the DaemonSet cannot create its pods, or selects the wrong nodes, `doctor` already reports that error. Do not
+  // also report each node that lacks an agent.
+  if (ofDaemonSet.length > 0) return findings;
+  const covered = new Set([...agents.value.map(intendedNodeOf), ...unreachable]);
   for (const node of itemsOf(nodes)) {
     const { name } = node.metadata;
     if (covered.has(name) || isLeaving(name, facts) || isJoining(name, facts)) continue;
     findings.push({
-      ...base,
+      ...AGENT_ERROR,
       subject: `node ${name}`,
       ...withChartRepair(
         facts,
@@ -85,6 +74,37 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
     });
   }
   return findings;
+}
+
+function reportUnreadyAgents(facts: ClusterFacts, unreachable: readonly string[]): Finding[] {
+  const agents = itemsOf(facts.agents);
+  const withEndedPod = new Set(agents.filter(isFinished).map(nodeOf));
+  const isReportedElsewhere = (pod: Pod): boolean =>
+    unreachable.includes(intendedNodeOf(pod)) ||
+    isRejectedForPressure(pod, facts) ||
+    // `checkImages` reports an image that cannot be pulled.
+    (pod.status?.phase === 'Pending' && findPullFailures(pod).length > 0) ||
+    // The status of the ended pod gives the cause, and its successor has no status of its own yet.
+    (isAwaitingKubelet(pod) && describePodState(pod) === 'Pending' && withEndedPod.has(intendedNodeOf(pod)));
+  const isExpected = (agent: Pod): boolean =>
+    isLeaving(nodeOf(agent), facts) ||
+    (isInRollout(agent, facts) && (isJoining(nodeOf(agent), facts) || !missingDriverCause(facts, agent)));
+  const isWorking = hasWorkingAgent(facts);
+  return agents
+    .filter((agent) => !isReady(agent) && !isReportedElsewhere(agent))
+    .filter((agent) => !isWorking || !isExpected(agent))
+    .map((agent) => {
+      const samples = itemsOf(parseMetrics(facts.agentMetrics.get(objectKey(agent))));
+      const cause =
+        missingDriverCause(facts, agent) ??
+        whyNotReady(agent, samples, nriAdvice(facts.nodes, agent)) ??
+        describeUnreadyAgent(agent, facts);
+      return {
+        ...AGENT_ERROR,
+        subject: `agent ${objectKey(agent)} on node ${intendedNodeOf(agent)}`,
+        ...cause,
+      };
+    });
 }
 
 function reportUnreachableNodes(names: readonly string[]): Finding[] {
@@ -110,7 +130,7 @@ function reportUnreachableNodes(names: readonly string[]): Finding[] {
 function describeUnreadyAgent(agent: Pod, facts: ClusterFacts): Cause {
   const state = describePodState(agent);
   const repair = toInspectCommand(agent, facts);
-  const consequence = servedNodes(facts)?.has(nodeOf(agent))
+  const consequence = servedNodes(facts)?.has(intendedNodeOf(agent))
     ? 'Another agent still serves the node.'
     : 'Until an agent is ready, containers that start on the node may run unchecked.';
   if (!isFinished(agent))
@@ -120,7 +140,7 @@ function describeUnreadyAgent(agent: Pod, facts: ClusterFacts): Cause {
     };
   const message =
     `The kubelet has rejected or ended the agent's pod (${state}). ${consequence} ` +
-    'Kubernetes waits up to 15 minutes before it creates the next pod. Remove the cause, and then delete this pod to get a new one at once.';
+    "Remove the cause, and then delete this pod. Otherwise, if the chart's value agent.maxSurge is 0, Kubernetes can wait 15 minutes before it creates the next pod.";
   return { message, repair };
 }
 

@@ -24,10 +24,11 @@ export function separateExcludedNodes(facts: ClusterFacts): ClusterFacts {
     if (reason !== undefined && !withAgent.has(name)) excludedNodes.set(name, reason);
   }
   const others = facts.nodes.value.filter(({ metadata }) => !excludedNodes.has(metadata.name));
-  return { ...facts, nodes: { ok: true, value: others }, excludedNodes };
+  return { ...facts, nodes: { ok: true, value: others }, allNodes: facts.nodes.value, excludedNodes };
 }
 
-function readPlacement(facts: ClusterFacts): AgentPlacement | undefined {
+/** Returns the nodes that the chart's values select for the agent, or undefined if no controller tells. */
+export function readPlacement(facts: ClusterFacts): AgentPlacement | undefined {
   // The controller's argument `--agent-placement` says which nodes need no agent. Trust that argument only if the
   // webhook configurations could be read, because they identify the real controller. Otherwise a tenant's pod could
   // pose as the controller, and hide nodes from `doctor`.

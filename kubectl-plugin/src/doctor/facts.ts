@@ -33,6 +33,8 @@ export interface ClusterFacts {
   readonly pendingPods: Known<readonly Pod[]>;
   /** The nodes that should have an agent. The others are in `excludedNodes`. */
   readonly nodes: Known<readonly Node[]>;
+  /** The nodes of the cluster, including the excluded nodes. It is unset if `nodes` already has them all. */
+  readonly allNodes?: readonly Node[];
   /** The names of the nodes that cannot have an agent, each with the reason. */
   readonly excludedNodes?: ReadonlyMap<string, ExclusionReason>;
   readonly csiNodes: Known<readonly KubeObject[]>;
@@ -135,6 +137,15 @@ export function toSentence(clause: string): string {
 /** Returns the message for checks that were skipped because their objects could not be fetched. */
 export function describeUnreadable(objects: string, why: string): string {
   return `The plugin could not read ${objects}, so it skipped their checks: ${why}`;
+}
+
+const SHOWN_NODES = 5;
+
+/** Names nodes for a message, as in `node a` or `7 nodes (a, b, c, d, e, ...)`. */
+export function nameNodes(names: readonly string[]): string {
+  if (names.length === 1) return `node ${names.join('')}`;
+  const more = names.length > SHOWN_NODES ? ', ...' : '';
+  return `${names.length} nodes (${names.slice(0, SHOWN_NODES).join(', ')}${more})`;
 }
 
 /** Returns `NAME -n NAMESPACE`, which identifies an object in a suggested command. */

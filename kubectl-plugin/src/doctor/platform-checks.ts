@@ -1,12 +1,21 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { findMissingDriver } from '@runtime-enforcer/api/platform/csi-driver';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import { isReady, nodeOf } from '../cluster/components.ts';
-import { labelsOf, numberOf, type Pod, type Workload } from '../base/kube-types.ts';
+import { isReady, isTerminating, namespacesOf, nodeOf } from '../cluster/components.ts';
+import { isFinished, labelsOf, numberOf, type Pod, type Workload } from '../base/kube-types.ts';
 import { chainCommands, shellWord } from '../output/shell-word.ts';
-import { type Cause, type ClusterFacts, type Finding, itemsOf, targetOf, toSentence } from './facts.ts';
+import {
+  type Cause,
+  type ClusterFacts,
+  type Finding,
+  itemsOf,
+  nameNodes,
+  targetOf,
+  toSentence,
+} from './facts.ts';
 import { withChartRepair } from './chart-repair.ts';
-import { logsOf } from './stalled-pods.ts';
+import { isLeaving } from './progress.ts';
+import { intendedNodeOf, logsOf } from './stalled-pods.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
 export const PRIVILEGED_LABEL = 'pod-security.kubernetes.io/enforce=privileged';
@@ -56,8 +65,7 @@ export function checkWebhookCall(facts: ClusterFacts): readonly Finding[] {
  */
 export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
   const hasAgents = itemsOf(facts.agents).length > 0;
-  const own = daemonSets(facts, 'app.kubernetes.io/part-of', 'runtime-enforcer');
-  return own.flatMap((daemonSet): Finding[] => {
+  return agentDaemonSets(facts).flatMap((daemonSet): Finding[] => {
     const { name, namespace = '', uid } = daemonSet.metadata;
     const { status } = daemonSet;
     const event = itemsOf(facts.creationFailures)
@@ -78,7 +86,9 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
         ({ metadata }) =>
           Date.parse(metadata.creationTimestamp ?? '') > Date.parse(event.lastTimestamp ?? ''),
       );
-      return isPast ? [] : [{ ...base, check: 'agents', ...describeRefusal(event.message ?? '', daemonSet) }];
+      return isPast
+        ? []
+        : [{ ...base, check: 'agents', ...describeRefusal(event.message ?? '', daemonSet, facts) }];
     }
     if (itemsOf(facts.privilegedNamespaces).some(({ metadata }) => metadata.name === namespace)) return [];
     const message = `The API server refuses the agent's pods, because the namespace enforces the Pod Security level ${level}. The agent needs the level privileged. To set that level:`;
@@ -91,8 +101,16 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
   });
 }
 
-function describeRefusal(reason: string, daemonSet: Workload): Cause {
-  const problem = `The API server refuses the agent's new pods, so a new node gets no agent, and an upgrade does not finish (${reason}).`;
+function describeRefusal(reason: string, daemonSet: Workload, facts: ClusterFacts): Cause {
+  const running = itemsOf(facts.agents).filter((pod) => !isFinished(pod) && !isTerminating(pod));
+  const withAgent = new Set(running.map(intendedNodeOf));
+  const missing = itemsOf(facts.nodes)
+    .map(({ metadata }) => metadata.name)
+    .filter((name) => facts.agents.ok && !withAgent.has(name) && !isLeaving(name, facts));
+  const problem =
+    missing.length === 0
+      ? `The API server refuses the agent's new pods, so a new node gets no agent, and an upgrade does not finish (${reason}).`
+      : `The API server refuses the agent's new pods (${reason}). There is no agent on ${nameNodes(missing)}, so containers that start there may run unchecked.`;
   if (!LIMIT_FAILURE.test(reason))
     return { message: problem, repair: `${kubectlPrefix()} describe daemonset ${targetOf(daemonSet)}` };
   return {
@@ -118,6 +136,17 @@ export function missingDriverCause(facts: ClusterFacts, pod: Pod): Cause | undef
     ? `${kubectlPrefix()} patch ${target} -p ${shellWord(patch)}`
     : `${kubectlPrefix()} describe ${target}`;
   return { message, repair };
+}
+
+/**
+ * Returns the DaemonSets of the agent. A tenant can copy the chart's labels, so a DaemonSet counts only in the namespace
+ * that our admission webhooks call, if that namespace is known.
+ */
+export function agentDaemonSets(facts: ClusterFacts): readonly Workload[] {
+  const homes = namespacesOf(itemsOf(facts.webhooks));
+  return daemonSets(facts, 'app.kubernetes.io/part-of', 'runtime-enforcer').filter(
+    ({ metadata }) => homes.length === 0 || homes.includes(metadata.namespace ?? ''),
+  );
 }
 
 function daemonSets({ workloads }: ClusterFacts, label: string, value: string): readonly Workload[] {

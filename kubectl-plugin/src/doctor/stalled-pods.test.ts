@@ -121,6 +121,16 @@ it.each([
   );
 });
 
+it('names the nodes that a quota leaves without an agent', async () => {
+  const refusal = withRefusal('exceeded quota', 1);
+  expect(await findings({ ...refusal, nodes: known([node('n1'), node('n2')]) })).toMatchObject([
+    {
+      message: containing('There is no agent on node n2, so containers that start there may run unchecked.'),
+    },
+  ]);
+  expect(await findings(refusal)).toMatchObject([{ message: containing('so a new node gets no agent') }]);
+});
+
 it('ignores a refusal once the rollout has continued or finished', async () => {
   const ready = { conditions: [{ type: 'Ready', status: 'True' }] };
   expect(await findings(withRefusal('exceeded quota', 2))).toEqual([]);

@@ -10,6 +10,15 @@ export function isUnreachable({ status }: Node): boolean {
 }
 
 /**
+ * Returns the node of a DaemonSet's pod, even if the pod is not scheduled yet. The DaemonSet controller writes that node
+ * into the pod's affinity.
+ */
+export function intendedNodeOf(pod: Pod): string {
+  const required = pod.spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
+  return nodeOf(pod) || (required?.nodeSelectorTerms[0]?.matchFields?.[0]?.values?.[0] ?? '');
+}
+
+/**
  * Describes why a pod is not running, as in `Evicted: Pod was rejected: …`. Returns the phase if no reason is known.
  */
 export function describePodState({ status }: Pod): string {

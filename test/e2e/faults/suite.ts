@@ -1,6 +1,7 @@
 // A pod tries a forbidden program in a loop while a component fails. docs/development/benchmarks.md has the
 // method and the results. Further files learn and restrict every kind of workload and container, remove each
-// capability of the agent, and play the quick start, troubleshooting and the first step of break glass.
+// capability of the agent, fill the disk of a node that evicts pods,
+// and play the quick start, troubleshooting and the first step of break glass.
 
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
@@ -12,6 +13,7 @@ import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
 export const run: RunSuite = async (report) => {
   await runWholeCluster('quick-start', report);
   await runWholeCluster('pipeline', report);
+  await runWholeCluster('full-disk', report, { withoutCollector: true });
   await runWholeCluster('workloads', report);
   await runWholeCluster('no-validator', report);
   return await runWholeCluster('faults', report, { newestContainerd: true, nextAgent: true });

@@ -1,0 +1,86 @@
+import { expect, it } from 'vitest';
+import { WORKLOADS } from '../cluster/workloads.ts';
+import { healthy, known, node, pod, webhook } from '../testing/doctor-facts.ts';
+import { checkAgents } from './agent-checks.ts';
+import { separateExcludedNodes } from './excluded-nodes.ts';
+import type { ClusterFacts } from './facts.ts';
+
+const LINUX = { 'kubernetes.io/os': 'linux' };
+const PAUSED = { ...LINUX, 'example.org/paused': 'true' };
+const PATCH = 'kubectl patch daemonset agent -n runtime-enforcer --type merge -p';
+const patchOf = (selector: string) =>
+  `${PATCH} '{"spec":{"template":{"spec":{"nodeSelector":${selector}}}}}'`;
+const matching = (pattern: RegExp) => expect.stringMatching(pattern) as unknown;
+
+function daemonSet(nodeSelector: object, namespace = 'runtime-enforcer'): Partial<ClusterFacts> {
+  const metadata = { name: 'agent', namespace, labels: { 'app.kubernetes.io/part-of': 'runtime-enforcer' } };
+  const resource = WORKLOADS.find(({ kind }) => kind === 'DaemonSet') ?? expect.fail();
+  return {
+    workloads: known([{ resource, object: { metadata, spec: { template: { spec: { nodeSelector } } } } }]),
+  };
+}
+
+/** Examines two nodes without agent pods. `ofChart` is the selector in the chart's values. */
+async function examine(ofChart: object | undefined, change: Partial<ClusterFacts>) {
+  const args = [`--agent-placement=${JSON.stringify({ nodeSelector: ofChart })}`];
+  const controller = { ...pod('controller-1', 'n1'), spec: { containers: [{ name: 'controller', args }] } };
+  const labelled = (name: string) => ({
+    ...node(name),
+    metadata: { name, labels: { ...LINUX, pool: name } },
+  });
+  return checkAgents(
+    separateExcludedNodes({
+      ...(await healthy()),
+      agents: known([]),
+      controllers: known(ofChart === undefined ? [] : [controller]),
+      nodes: known(['n1', 'n2'].map(labelled)),
+      webhooks: known([webhook('', { clientConfig: { service: { namespace: 'runtime-enforcer' } } })]),
+      ...change,
+    }),
+  );
+}
+
+it.each([LINUX, undefined])('names a label that no node has, if the chart selects %j', async (ofChart) => {
+  expect(await examine(ofChart, daemonSet(PAUSED))).toEqual([
+    {
+      check: 'agents',
+      severity: 'error',
+      subject: 'DaemonSet runtime-enforcer/agent',
+      message: matching(/requires example.org\/paused=true, which no node has.*keep their rules/),
+      repair: patchOf('{"example.org/paused":null}'),
+    },
+  ]);
+});
+
+it("restores the chart's value of a label that was overwritten", async () => {
+  expect(await examine(LINUX, daemonSet({ 'kubernetes.io/os': 'none' }))).toMatchObject([
+    { repair: patchOf('{"kubernetes.io/os":"linux"}') },
+  ]);
+});
+
+it('names the nodes that an edited selector leaves out', async () => {
+  const agents = known([pod('agent-1', 'n1')]);
+  expect(await examine(LINUX, { ...daemonSet({ ...LINUX, pool: 'n1' }), agents })).toMatchObject([
+    {
+      message: matching(/requires pool=n1, .* no agent runs on node n2\./),
+      repair: patchOf('{"pool":null}'),
+    },
+  ]);
+});
+
+it("changes the chart's values if the label comes from there", async () => {
+  expect(await examine(PAUSED, daemonSet(PAUSED))).toMatchObject([
+    { repair: matching(/^helm upgrade .* --set-json 'agent.nodeSelector={"example.org\/paused":null}'$/) },
+  ]);
+});
+
+it("accepts the nodes that the chart's values leave out", async () => {
+  const selector = { ...LINUX, pool: 'n1' };
+  expect(await examine(selector, { ...daemonSet(selector), agents: known([pod('agent-1', 'n1')]) })).toEqual(
+    [],
+  );
+});
+
+it("ignores a tenant's DaemonSet with the chart's labels", async () => {
+  expect(await examine(LINUX, daemonSet(PAUSED, 'shop'))).toMatchObject([{ subject: 'agent' }]);
+});
