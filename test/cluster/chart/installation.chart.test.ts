@@ -6,10 +6,12 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { createObject, creationPath } from '../../harness/control-plane/create-object.ts';
 import {
+  kubernetesBinary,
   testedKubernetesVersion,
   mutatingPolicyVersion,
 } from '../../harness/control-plane/kubernetes-binary.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { COMBINATIONS, EVERYTHING } from '../../harness/chart/combinations.ts';
 import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
@@ -132,6 +134,21 @@ describe(`on Kubernetes ${testedKubernetesVersion()}`, () => {
       );
       expect(status).toBeDefined();
     });
+
+    it.each(['workloadpolicies', 'clusterworkloadpolicies', 'workloadpolicyproposals'])(
+      'has %s whose paths kubectl explain shows as strings',
+      async (resource) => {
+        const kubectl = await kubernetesBinary('kubectl', printProgress);
+        const flags = [`--kubeconfig=${helm.kubeconfig}`, '--cache-dir=', '--recursive'];
+        const explain = async () => await runHostCommand([kubectl, 'explain', resource, ...flags]);
+        // The API server publishes the schema of a new CRD a moment after it has stored the CRD.
+        await expect.poll(explain).toContain('allowed\t');
+        const fields = await explain();
+        expect(fields).toContain('allowed\t<[]string>');
+        // An object is followed by its own fields, which are indented further.
+        expect(fields.match(/^( +)\w+\t<(\[\])?Object>.*\n(?!\1 )/gm)).toBeNull();
+      },
+    );
 
     it('has pods that meet exactly the documented Pod Security level', async () => {
       const rendered = await render(values);

@@ -13,7 +13,9 @@ description: >-
 maxLength: 16380
 # Patterns are used because a CEL rule would exceed the API server's cost limit.
 pattern: '^(/([^./]|\.[^./]|\.\.[^/])[^/]*)+$'
+# kubectl explain takes an allOf with a single item for a reference, and would show the type Object.
 allOf:
+  - minLength: 2
   - pattern: '^([^\\\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}\p{Zs}]| |\\\\|\\x(0[1-9a-fA-F]|1[0-9a-fA-F]|7[fF]|[89a-fA-F][0-9a-fA-F]))*$'
 # An escaped byte takes four characters.
 anyOf:
