@@ -38,24 +38,19 @@ WorkloadPolicy of the namespace, and even an empty patch makes it encode and dec
 skips every WorkloadPolicy whose workload cannot own the object, and the mutation decides exactly among the others.
 The name of a ReplicaSet only begins with the name of its Deployment, so the condition compares the beginning.
 
-Some operators, such as Spark's, set the owner of a pod in a webhook. The API server repeats a mutation after the
-webhooks only if it matched before them, so the policies of custom kinds also match an object without an owner. */}}
+Some operators, such as Spark's, add the owner of a pod in a webhook. The API server repeats a mutation after the
+webhooks only if it matched before them, so an object without a controller matches every WorkloadPolicy with autoBind.
+If a webhook replaces the controller of an object, the policy of the new controller has not matched and does not bind. */}}
 {{- define "runtime-enforcer.autoBindConditions" -}}
 {{- $prefixes := include "runtime-enforcer.workloadPrefixes" . | fromJson | values | sortAlpha -}}
-{{- $custom := include "runtime-enforcer.customPrefixes" . | fromJson -}}
 - name: may-bind-the-owner
   expression: >-
     params.spec.?binding.?autoBind.orValue(false)
-    && (object.metadata.?ownerReferences.orValue([]).exists(o, has(params.spec.binding.workload)
+    && (!object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))
+    || object.metadata.ownerReferences.exists(o, has(params.spec.binding.workload)
     ? (o.name + '-').startsWith(params.spec.binding.workload.name + '-')
     : {{ toJson $prefixes }}.exists(prefix, params.metadata.name.startsWith(prefix)
-    && (prefix + '-' + o.name + '-').startsWith(params.metadata.name + '-')))
-    {{- if $custom }}
-    || !object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))
-    && (has(params.spec.binding.workload)
-    ? params.spec.binding.workload.kind in {{ keys $custom | sortAlpha | toJson }}
-    : {{ values $custom | sortAlpha | toJson }}.exists(prefix, params.metadata.name.startsWith(prefix + '-')))
-    {{- end }})
+    && (prefix + '-' + o.name + '-').startsWith(params.metadata.name + '-'))))
 {{- end }}
 
 {{/* The CEL variables that the auto-binding policies share. `target` is the proposal name of the workload that the

@@ -79,10 +79,12 @@ async function policy(name: string, binding: object = {}): Promise<void> {
   });
 }
 
-/** Installs a webhook that gives this owner to every new pod with the label `adopt`, until the test ends. */
+/** Installs a webhook that makes `owner` the only owner of each new pod or Job with the label `adopt`, until the test ends. */
 async function startOwnerWebhook(owner: object): Promise<void> {
   const { authority, server: pair } = plane.credentials;
-  const patch = [{ op: 'add', path: '/metadata/ownerReferences', value: [owner] }] as const;
+  const patch = [
+    { op: 'add', path: '/metadata/ownerReferences', value: [{ ...owner, uid: 'u', controller: true }] },
+  ] as const;
   const server = createServer({ cert: pair.certificate, key: pair.key }, (request, response) => {
     response.setHeader('content-type', 'application/json').setHeader('connection', 'close');
     text(request).then(
@@ -98,16 +100,26 @@ async function startOwnerWebhook(owner: object): Promise<void> {
     admissionReviewVersions: ['v1'],
     sideEffects: 'None',
     objectSelector: { matchLabels: { adopt: 'true' } },
-    rules: [{ apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['pods'] }],
+    rules: [
+      { apiGroups: ['', 'batch'], apiVersions: ['v1'], operations: ['CREATE'], resources: ['pods', 'jobs'] },
+    ],
     clientConfig: {
       url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
       caBundle: Buffer.from(authority.certificate).toString('base64'),
     },
   };
-  await post('/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations', {
-    metadata: { name: 'owner' },
-    webhooks: [webhook],
-  });
+  const path = '/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations';
+  await post(path, { metadata: { name: 'owner' }, webhooks: [webhook] });
+  onTestFinished(async () => void (await client.request({ method: 'DELETE', path: `${path}/owner` })));
+}
+
+/** Returns an object as admission has changed it, once the webhook has given it this owner. Nothing is stored. */
+async function admitWithOwner(owner: object, path: string, body: object): Promise<KubeObject> {
+  await startOwnerWebhook(owner);
+  const admit = async () =>
+    (await client.request({ method: 'POST', path, query: { dryRun: 'All' }, body })) as KubeObject;
+  await expect.poll(admit).toMatchObject({ metadata: { ownerReferences: [owner] } });
+  return await admit();
 }
 
 describe('auto-bind with the real controllers', () => {
@@ -123,7 +135,8 @@ describe('auto-bind with the real controllers', () => {
     );
     expect([...before.values()]).toEqual([undefined, undefined]);
 
-    for (const name of ['deploy-web', 'rs-lone', 'sts-db', 'job-once', 'cronjob-nightly']) await policy(name);
+    for (const name of ['db-orders', 'deploy-web', 'rs-lone', 'sts-db', 'job-once', 'cronjob-nightly'])
+      await policy(name);
     await policy('short', { workload: { kind: 'Deployment', name: LONG_NAME } });
     await createAll(client, await chartObjects('admission/auto-bind.yaml', { workloadKinds: [DATABASE] }));
     await eventually('it is in force', async () => {
@@ -197,19 +210,39 @@ describe('auto-bind with the real controllers', () => {
     });
   });
 
-  it('binds a pod that gets its custom owner from a webhook', async () => {
-    const { apiVersion, kind } = DATABASE;
-    await startOwnerWebhook({ apiVersion, kind, name: 'orders', uid: 'u', controller: true });
-    await policy('db-orders');
-    const body = { metadata: { name: 'adopted', labels: { adopt: 'true' } }, spec: always.spec };
-    const request = {
-      method: 'POST',
-      path: collectionPath(PODS, NAMESPACE),
-      query: { dryRun: 'All' },
-      body,
-    } as const;
-    await expect
-      .poll(async () => await client.request(request))
-      .toMatchObject({ metadata: { labels: { [POLICY_LABEL]: 'db-orders' } } });
+  describe('with a webhook that sets the owner', () => {
+    const PODS_PATH = collectionPath(PODS, NAMESPACE);
+    const DB = { apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db' };
+    const OTHER = { apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'other', uid: 'o' };
+    const metadata = { name: 'adopted', labels: { adopt: 'true', 'pod-template-hash': '5d59d' } };
+
+    it.each([
+      [DB, 'sts-db'],
+      [{ apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web-5d59d' }, 'deploy-web'],
+      [{ apiVersion: 'apps/v1', kind: 'ReplicaSet', name: `${LONG_NAME}-5d59d` }, 'short'],
+      [{ apiVersion: DATABASE.apiVersion, kind: DATABASE.kind, name: 'orders' }, 'db-orders'],
+      [{ ...DB, name: 'without-policy' }, undefined],
+    ])('gives a pod that is adopted by %j the policy %s', async (owner, expected) => {
+      const pod = await admitWithOwner(owner, PODS_PATH, { metadata, spec: always.spec });
+      expect(pod.metadata.labels?.[POLICY_LABEL]).toBe(expected);
+    });
+
+    it('binds a Job that is adopted by a CronJob', async () => {
+      const owner = { apiVersion: 'batch/v1', kind: 'CronJob', name: 'nightly' };
+      const body = { metadata, spec: { template: template('Never') } };
+      const job = await admitWithOwner(owner, `/apis/batch/v1/namespaces/${NAMESPACE}/jobs`, body);
+      expect(job).toMatchObject({
+        spec: { template: { metadata: { labels: { [POLICY_LABEL]: 'cronjob-nightly' } } } },
+      });
+    });
+
+    it.each([
+      ['binds a pod whose first owner was not its controller', false, 'sts-db'],
+      ['does not bind a pod whose controller is replaced, as the manual says', true, undefined],
+    ])('%s', async (_, controller, expected) => {
+      const owned = { ...metadata, ownerReferences: [{ ...OTHER, controller }] };
+      const pod = await admitWithOwner(DB, PODS_PATH, { metadata: owned, spec: always.spec });
+      expect(pod.metadata.labels?.[POLICY_LABEL]).toBe(expected);
+    });
   });
 });
