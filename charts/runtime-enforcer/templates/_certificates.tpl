@@ -31,7 +31,7 @@ csi:
 {{- else -}}
 secret:
   secretName: {{ include "runtime-enforcer.certificateSecret" (list .context .part) }}
-  defaultMode: 0440
+  defaultMode: 288 # 0440, which YAML 1.2 would not read as an octal number
   {{- if .needed }}
   items:
     - key: tls.crt

@@ -162,7 +162,7 @@ A name may contain only letters, digits, "_", "." and "-", and must not end with
     secretName: {{ $secret.secret }}
     # A missing Secret must not keep an agent from starting.
     optional: true
-    defaultMode: 0440
+    defaultMode: 288 # 0440, which YAML 1.2 would not read as an octal number
     items:
       {{- range $secret.keys }}
       - key: {{ . }}

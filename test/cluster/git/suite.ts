@@ -10,6 +10,8 @@
 // The same way into git, and the repair of a promoted policy, also run under Helm 4 and under a stand-in for
 // Flux that applies objects as Flux does. OpenTofu and its providers, from conda-forge, apply the example for
 // Terraform. The test applies the first release by itself, to give the webhooks their address.
+//
+// The real `flux build`, from conda-forge, substitutes variables in the rendered chart and in the manual's examples.
 
 import { printProgress } from '../../../tools/host/progress.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
@@ -17,11 +19,13 @@ import { LOOPBACK_ONLY } from '../../harness/runner/vitest-suite.ts';
 import { createRunDirectory } from '../../harness/vm/run-directory.ts';
 import { runPluginTests } from '../kubectl/suite.ts';
 import { argoCdBinary, redisCommand } from './argo-cd.ts';
+import { fluxBinary } from './flux.ts';
 import { installOpenTofu } from './opentofu.ts';
 
 /** The git suite: a real Argo CD, Helm 4, OpenTofu and a stand-in for Flux apply the chart and the policies. */
 export const run: RunSuite = async (report) => {
   await argoCdBinary(printProgress);
+  await fluxBinary(printProgress);
   await redisCommand(printProgress);
   // The tests have no network to fetch its packages.
   await installOpenTofu(await createRunDirectory());

@@ -40,13 +40,18 @@ export interface RenderedObject {
  * @throws HostCommandError if helm rejects the values; Error if the output is not valid YAML
  */
 export async function renderChart(options: RenderOptions = {}): Promise<RenderedObject[]> {
+  return renderedObjects(await renderManifest(options));
+}
+
+/** Returns the output of `helm template` as text. */
+export async function renderManifest(options: RenderOptions = {}): Promise<string> {
   const { values = {}, release = RELEASE, namespace = RELEASE, kubeVersion = NEWEST_KUBERNETES } = options;
   const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-chart-'));
   try {
     const file = join(directory, 'values.json');
     await writeFile(file, JSON.stringify(values));
     const helm = await helmBinary(printProgress);
-    const text = await runHostCommand([
+    return await runHostCommand([
       ...([helm, 'template', release, options.chart ?? CHART] as const),
       '--namespace',
       namespace,
@@ -56,7 +61,6 @@ export async function renderChart(options: RenderOptions = {}): Promise<Rendered
       file,
       ...(options.apiVersions ?? []).flatMap((version) => ['--api-versions', version]),
     ]);
-    return renderedObjects(text);
   } finally {
     await rm(directory, { recursive: true, force: true });
   }

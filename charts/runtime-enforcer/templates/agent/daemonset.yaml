@@ -173,10 +173,11 @@ spec:
             path: /var/log/containers
             type: DirectoryOrCreate
         - name: grpc-certs
+          {{- /* The CSI driver expands the two variables. With braces, Flux's substitution would empty them first. */}}
           {{- include "runtime-enforcer.certificateVolume" (dict
             "context" .
             "part" "agent"
-            "dnsNames" (list "${POD_NAME}.${POD_NAMESPACE}" (include "runtime-enforcer.agentName" .))
+            "dnsNames" (list "$POD_NAME.$POD_NAMESPACE" (include "runtime-enforcer.agentName" .))
           ) | nindent 10 }}
         {{- with include "runtime-enforcer.telemetryVolumes" . | trim }}
         {{- . | nindent 8 }}

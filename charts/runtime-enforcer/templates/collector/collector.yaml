@@ -8,7 +8,9 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  {{- include "runtime-enforcer.metadata" (list . "otel-collector") | nindent 2 }}
+  {{- /* The collector reads its environment variables only in a spelling that Flux's substitution would replace. */}}
+  {{- $annotations := dict "kustomize.toolkit.fluxcd.io/substitute" "disabled" }}
+  {{- include "runtime-enforcer.metadata" (list . "otel-collector" (dict "annotations" $annotations)) | nindent 2 }}
 data:
   config.yaml: |
     {{- include "runtime-enforcer.collectorConfiguration" . | nindent 4 }}
