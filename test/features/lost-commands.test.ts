@@ -5,6 +5,7 @@ import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { expect, it } from 'vitest';
 import { CLUSTER_POLICIES, PROPOSALS } from '../../kubectl-plugin/src/cluster/objects.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import { AGENT_USER } from '../harness/memory-cluster/cluster-parts.ts';
 import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
 
 const START = 'ls /app > /tmp/orders/files';
@@ -121,6 +122,26 @@ it('counts a loss of the namespace against a new workload whose proposal is olde
   cluster.api.intercept = () => undefined;
   expect(await preview()).toContain('--from-violations');
   expect(await runAndAllow(cluster, workloads)).toEqual(['allowed', 'reported']);
+});
+
+it('counts a loss against a workload that was created while the nodes still allowed the command', async () => {
+  const cluster = await startMonitoring();
+  const { pod } = await cluster.deploy('neighbour');
+  await commit(cluster, { allowedShellCommands: ['date'] });
+  const watches = cluster.api.holdEvents(
+    ({ path }, username) => username === AGENT_USER && path.endsWith('/workloadpolicies'),
+  );
+  await commit(cluster, { allowedShellCommands: null });
+  await cluster.advance('30s');
+  const web = await cluster.deploy('web', { nodeName: pod.node.name });
+  expect(shell(web, 'date')).toBe('allowed');
+  watches.release();
+  await cluster.skip('1h');
+
+  shell(web, 'date; id');
+  await cluster.untilQuiet();
+  await cluster.tryRun(ALLOW);
+  expect(shell(web, 'date; id')).toBe('reported');
 });
 
 it('known gap: a workload that was deleted and created again without a trace counts as new', async () => {

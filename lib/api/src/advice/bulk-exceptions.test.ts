@@ -224,6 +224,8 @@ it.each<[string, string, Scene]>([
   ['a ReplicaSet', 'served', { place: { workloadKind: 'ReplicaSet' } }],
   ['a workload whose age is unknown', 'afterLoss', { created: [undefined] }],
   ['a workload from the second of the loss', 'afterLoss', { created: [LOSS] }],
+  ['a workload from ten minutes after the loss', 'afterLoss', { created: ['2026-12-02T00:10:00Z'] }],
+  ['a workload from a second later still', 'served', { created: ['2026-12-02T00:10:01Z'] }],
   ['a workload with an older pod or proposal', 'afterLoss', { created: [AFTER_LOSS, BEFORE_LOSS] }],
   [
     'a workload with an older record',

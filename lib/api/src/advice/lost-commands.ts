@@ -14,6 +14,12 @@ import type { AdvisedExec, Case } from './case.ts';
 
 type Subject = Pick<Case, 'policy' | 'policies' | 'workloads' | 'exec' | 'scope'>;
 
+/**
+ * A workload counts as newer than a loss only if it was created this much later. If the loss comes from an edit of the
+ * policy, a node that is slow to get the edit still allows the removed shell command, and so does not report it.
+ */
+const NEWER_BY_MS = 600_000;
+
 /** Caches each policy's lost violations. Finding them reads the whole policy, and they are needed many times. */
 const knownGaps = new WeakMap<WorkloadPolicy, EvidenceGaps>();
 
@@ -38,9 +44,9 @@ export function hasLostCommands(subject: Subject, covered: readonly AdvisedExec[
 
 /**
  * Whether a workload was created after violations were lost, so that the loss cannot concern it. Its object, pods,
- * proposals and violations must all be newer than `lostAt`. A Job, or a Deployment that an operator generates for each
- * version, never qualifies, because its predecessor ran the same commands under another name. Nor does a custom
- * resource, because its pods may be one-off too.
+ * proposals and violations must all be more than {@link NEWER_BY_MS} newer than `lostAt`. A Job, or a Deployment that
+ * an operator generates for each version, never qualifies, because its predecessor ran the same commands under another
+ * name. Nor does a custom resource, because its pods may be one-off too.
  */
 function isNewerThan({ policies, workloads, exec, scope }: Subject, { lostAt }: LostEvidence): boolean {
   if (scope?.workload === undefined || exec.imageReason === 'revision') return false;
@@ -52,7 +58,7 @@ function isNewerThan({ policies, workloads, exec, scope }: Subject, { lostAt }: 
     .flatMap(recordsOf)
     .filter((record) => mayBeSameWorkload(workload, workloadOrPodOf(record)));
   const times = [...creationTimes, ...records.map((record) => record.firstObservedTimestamp)];
-  return times.every((time) => time !== undefined && Date.parse(time) > Date.parse(lostAt));
+  return times.every((time) => time !== undefined && Date.parse(time) > Date.parse(lostAt) + NEWER_BY_MS);
 }
 
 /** Whether a node could only count a violation, for example because it had no room for the path or the arguments. */
