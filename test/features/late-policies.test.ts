@@ -1,9 +1,12 @@
 // A running container is bound when its policy is loaded. That raises an alert only if the policy was due at its start.
 import { writeFileAtomically } from '@runtime-enforcer/agent/base/atomic-file';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import { AGENT_USER } from '../harness/memory-cluster/cluster-parts.ts';
 
 /** A flag in the ninth field of /proc/PID/stat. */
 const PF_FORKNOEXEC = '64';
@@ -11,12 +14,12 @@ const ALL_PODS = { allPods: true };
 const DEFAULT = { namespaceDefault: true };
 const NAMED = { [POLICY_LABEL]: 'web' };
 
-async function applyPolicy(cluster: MemoryCluster, binding: object, name = 'web'): Promise<void> {
+async function applyPolicy(cluster: MemoryCluster, binding: object, name = 'web', spec = {}): Promise<void> {
   await cluster.apply({
     apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
     kind: 'WorkloadPolicy',
     metadata: { name },
-    spec: { mode: 'protect', binding, defaultRules: { executables: { allowed: ['/app/server'] } } },
+    spec: { mode: 'protect', binding, defaultRules: { executables: { allowed: ['/app/server'] } }, ...spec },
   });
   await cluster.advance('5s');
 }
@@ -134,3 +137,69 @@ it('counts nothing for a policy that is created while a starting agent waits for
   expect(cart.exec('/bin/tool')).toBe('denied');
   expect(readBoundLate(await node.agent.metrics())).toBe(0);
 });
+
+const delayPolicyWatches = ({ api }: MemoryCluster) =>
+  api.holdEvents(({ path }, username) => username === AGENT_USER && path.endsWith('/workloadpolicies'));
+
+it.each([
+  { binding: ALL_PODS, learning: false, isEdited: false },
+  { binding: ALL_PODS, learning: true, isEdited: false },
+  { binding: ALL_PODS, learning: false, isEdited: true },
+  { binding: DEFAULT, learning: false, isEdited: false },
+])('counts only the start after the creation of a policy that the watch delivers late: %j', async (scene) => {
+  const cluster = await startCluster({ learning: scene.learning });
+  const { node } = (await cluster.deploy('older')).pod;
+  const watches = delayPolicyWatches(cluster);
+  if (scene.isEdited) await applyPolicy(cluster, scene.binding, 'web', { mode: 'monitor' });
+  await applyPolicy(cluster, scene.binding);
+  await cluster.advance('30s');
+  const web = await cluster.deploy('web', { nodeName: node.name });
+  expect(web.exec('/bin/tool')).not.toBe('denied');
+
+  watches.release();
+  await cluster.advance('1m');
+  expect(web.exec('/bin/tool')).toBe('denied');
+  expect(readBoundLate(await node.agent.metrics())).toBe(1);
+});
+
+it('counts a start under a policy in monitor mode that the API server returns late', async () => {
+  const cluster = await startCluster();
+  await applyPolicy(cluster, ALL_PODS, 'web', { mode: 'monitor' });
+  const reads = cluster.api.hold(({ path }) => path.endsWith('/workloadpolicies/web'));
+  const { pod } = await cluster.deploy('web');
+  await cluster.advance('5s');
+  expect(pod.exec('/bin/tool')).not.toBe('reported');
+
+  reads.release();
+  await cluster.advance('2m');
+  expect(pod.exec('/bin/tool')).toBe('reported');
+  expect(readBoundLate(await pod.node.agent.metrics())).toBe(1);
+});
+
+it('counts nothing if an edit adds rules for a container to a policy for all pods', async () => {
+  const cluster = await startCluster();
+  const rulesByContainer = { other: { executables: { allowed: ['/app/server'] } } };
+  await applyPolicy(cluster, ALL_PODS, 'web', { defaultRules: undefined, rulesByContainer });
+  const { pod } = await cluster.deploy('web');
+  expect(pod.exec('/bin/tool')).not.toBe('denied');
+  await applyPolicy(cluster, ALL_PODS);
+  expect(pod.exec('/bin/tool')).toBe('denied');
+  expect(readBoundLate(await pod.node.agent.metrics())).toBe(0);
+});
+
+it.each(['deleted', 'edited'])(
+  'counts nothing if a second policy for all pods takes over from one that is %s',
+  async (change) => {
+    const cluster = await startCluster();
+    await applyPolicy(cluster, ALL_PODS, 'first', { mode: 'monitor' });
+    await applyPolicy(cluster, ALL_PODS, 'second');
+    const { pod } = await cluster.deploy('web');
+    expect(pod.exec('/bin/tool')).toBe('reported');
+    const path = objectPath({ resource: WORKLOAD_POLICIES, namespace: 'shop', name: 'first' });
+    if (change === 'deleted') await cluster.request({ method: 'DELETE', path });
+    else await applyPolicy(cluster, {}, 'first');
+    await cluster.advance('1m');
+    expect(pod.exec('/bin/tool')).toBe('denied');
+    expect(readBoundLate(await pod.node.agent.metrics())).toBe(0);
+  },
+);

@@ -81,6 +81,11 @@ export class PolicyLoadQueue {
     return this.#accepted.get(key);
   }
 
+  /** Whether an attempt to load some version of the policy has ended, and the policy has not been removed since. */
+  hasApplied(key: string): boolean {
+    return this.#applied.has(key);
+  }
+
   /** Whether a change of the policy is queued, or waits until the policy that replaces it is loaded. */
   isPending(key: string): boolean {
     return this.queue.has(key) || this.#postponed.has(key);

@@ -105,6 +105,9 @@ export class PolicyWatch implements PolicySource {
    */
   readonly #announced = new Map<string, string>();
 
+  /** The results of {@link widenedAtMs}, by `namespace/name`. */
+  readonly #widenedAtMs = new Map<string, number>();
+
   #phase: Phase = 'listing';
   #lastProblem = '';
 
@@ -226,6 +229,10 @@ export class PolicyWatch implements PolicySource {
     return this.#loader.accepted(key);
   }
 
+  widenedAtMs(key: string): number {
+    return this.#widenedAtMs.get(key) ?? 0;
+  }
+
   existence(key: string): PolicyExistence {
     const isListed = this.#rows.get(key) !== undefined;
     const reading = isListed ? this.#stages.policy(key)?.reading : undefined;
@@ -340,8 +347,32 @@ export class PolicyWatch implements PolicySource {
     const previous = change.type === 'updated' ? change.previous : undefined;
     if (value === previous) return;
     if ((value.generation ?? 0) < (previous?.generation ?? 0)) this.#onEtcdRestored();
+    this.#noteWidening(change);
     this.#reconcileSoon(key);
     if (value.roles.length > 0 || (previous?.roles.length ?? 0) > 0) this.#selectAgain(value.namespace);
+  }
+
+  /** Records the time for {@link widenedAtMs}, for each policy that may cover further containers after this change. */
+  #noteWidening(change: StoreChange<ListedPolicy>): void {
+    if (change.type === 'added') return;
+    const { key, value } = change;
+    const before = change.type === 'updated' ? change.previous : value;
+    const after = change.type === 'updated' && value.uid === before.uid ? value : undefined;
+    if (after === undefined) {
+      this.#widenedAtMs.delete(key);
+    } else {
+      // An edit of the rules counts only if the agent has loaded an earlier version. A watch that catches up can
+      // deliver the creation of a policy together with its first edits, and the policy is then still late.
+      const hasNewRole = after.roles.some((role) => !before.roles.includes(role));
+      if (hasNewRole || this.#loader.hasApplied(key)) this.#widenedAtMs.set(key, Date.now());
+    }
+
+    const vacated = before.roles.filter((role) => after?.roles.includes(role) !== true);
+    if (vacated.length === 0) return;
+    for (const row of this.#rows.byIndex('implicit', value.namespace)) {
+      const isSuccessor = row.name !== value.name && row.roles.some((role) => vacated.includes(role));
+      if (isSuccessor) this.#widenedAtMs.set(toPolicyKey(row), Date.now());
+    }
   }
 
   /**

@@ -4,6 +4,7 @@
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { UncheckedStart } from '@runtime-enforcer/api/resources/container-event';
+import { parsePolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { AgentCounters } from '../base/metrics.ts';
 import type { LateContainer } from '../containers/container-binder.ts';
 import type { ContainerNotices } from './binding-reporter.ts';
@@ -12,7 +13,7 @@ import type { PolicySource } from './policy-source.ts';
 const UNCOUNTED_MAX = 4_096;
 
 interface LateBindingParts {
-  readonly policies: Pick<PolicySource, 'policy' | 'complete'>;
+  readonly policies: Pick<PolicySource, 'policy' | 'complete' | 'widenedAtMs'>;
   readonly notices?: ContainerNotices | undefined;
   readonly counters: AgentCounters;
   /**
@@ -50,14 +51,13 @@ export class LateBindings {
 
   /**
    * Reports a running container that the agent has bound after loading a policy. The container can count as bound late
-   * if its pod's label names that policy. Another policy, such as a cluster policy, counts only if it is older than the
-   * container and the starting agent is still loading its first policies.
+   * if its pod's label names that policy. Another policy, such as a cluster policy, counts only if it should have
+   * covered the container from its start (see {@link #hasStartedTooEarly}).
    */
   onPolicyLoaded(container: LateContainer): void {
     const { containerId, policies, latePolicies, wasLateOrInherited = false } = container;
     const isNamed = policies.some(({ key, role }) => role === 'named' && latePolicies.includes(key));
-    const hasOlderPolicy = this.#findUncheckedStart(container) !== undefined;
-    const hasWaited = isNamed || (hasOlderPolicy && !this.#hasFirstPolicies);
+    const hasWaited = isNamed || this.#hasStartedTooEarly(container);
     const isFirstReport = !wasLateOrInherited || (hasWaited && this.#uncounted.delete(containerId));
     this.#report(container, { isCounted: hasWaited && isFirstReport });
   }
@@ -74,20 +74,41 @@ export class LateBindings {
   }
 
   /**
-   * Returns the period in which a container ran unchecked, from its start until now, and the name of the policy that
-   * should have checked it. Only a policy that existed before the container started counts, and a trial never counts.
-   * Returns undefined if there is no such policy.
+   * Whether a container started after one of its policies was created, but before the agent had that policy. The result
+   * is false if a later change, such as an edit, may be the reason why the policy covers the container.
    */
-  #findUncheckedStart({ start, policies, latePolicies }: LateContainer): UncheckedStart | undefined {
-    if (start === undefined) return undefined;
+  #hasStartedTooEarly(container: LateContainer): boolean {
+    const { policies } = this.#parts;
+    const { start } = container;
+    if (start === undefined) return false;
+    return this.#listOlderPolicies(container).some(
+      (key) => (policies.widenedAtMs?.(key) ?? Infinity) <= start.startedMs,
+    );
+  }
+
+  /**
+   * Returns the period in which a container ran unchecked, from its start until now, and the name of the policy that
+   * should have checked it. Returns undefined if there is no such policy.
+   */
+  #findUncheckedStart(container: LateContainer): UncheckedStart | undefined {
+    const [key] = this.#listOlderPolicies(container);
+    if (key === undefined || container.start === undefined) return undefined;
+    return { policyName: parsePolicyKey(key).name, fromMs: container.start.startedMs, untilMs: Date.now() };
+  }
+
+  /**
+   * Lists the policies that have only now been bound to a container, although they existed before it started. A trial
+   * is left out.
+   */
+  #listOlderPolicies({ start, policies, latePolicies }: LateContainer): PolicyKey[] {
+    const older: PolicyKey[] = [];
     for (const { key, role } of policies) {
-      if (role === 'trial' || !latePolicies.includes(key)) continue;
-      const metadata = this.#parts.policies.policy(key)?.metadata;
+      if (start === undefined || role === 'trial' || !latePolicies.includes(key)) continue;
+      const createdAt = this.#parts.policies.policy(key)?.metadata.creationTimestamp ?? '';
       // The API server rounds a policy's creation time down to a second. Add that second, to be sure that the policy is
       // older than the container.
-      if (metadata !== undefined && Date.parse(metadata.creationTimestamp ?? '') + 1_000 <= start.startedMs)
-        return { policyName: metadata.name, fromMs: start.startedMs, untilMs: Date.now() };
+      if (Date.parse(createdAt) + 1_000 <= start.startedMs) older.push(key);
     }
-    return undefined;
+    return older;
   }
 }

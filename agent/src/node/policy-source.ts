@@ -62,6 +62,13 @@ export interface PolicySource {
    * enforce that version, because loading it can be in progress or can have failed.
    */
   policy(key: string): WorkloadPolicy | undefined;
+  /**
+   * Returns the last time at which a policy that the agent already knew may have begun to cover further containers, in
+   * milliseconds since 1970. That happens if the policy is edited, or takes over from a competing policy. The result is
+   * 0 if the agent has seen no such change. The method is absent if the source cannot be late with a policy, as is the
+   * case for a directory.
+   */
+  widenedAtMs?(key: string): number;
   existence(key: string): PolicyExistence;
   unreadIn(namespace: string): readonly UnreadPolicy[];
   /** Whether the namespace has a policy that was promoted from this proposal, or that has the proposal's name. */
