@@ -232,7 +232,7 @@ export class KernelBinder implements ContainerBinder {
       `${tree.root}${container.cgroupPath}`,
       container.mountNamespace,
       () => countFailure('running_program_unreadable'),
-      { ...slot, pod: facts, stateOf: (pid) => probe?.executableState(pid, slot?.rootDevice ?? 0) },
+      { ...slot, pod: facts, stateOf: (link) => probe?.executableState(link, slot?.rootDevice ?? 0) },
     );
   }
 

@@ -1,6 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { cp, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -51,6 +51,10 @@ it('resolves nothing in the process of another container', async () => {
 });
 
 it('finds a running script only behind its own interpreter', async () => {
-  expect(await findScript(container.pid, '/usr/bin/busybox')).toBe('/health/ping');
-  expect(await findScript(container.pid, '/usr/bin/other')).toBeUndefined();
+  const readFacts = (link: string) => readFile(link, 'utf8');
+  expect(await findScript(container.pid, '/usr/bin/busybox', readFacts)).toEqual({
+    path: '/health/ping',
+    facts: '#!/bin/sh\necho ready; read line\n',
+  });
+  expect(await findScript(container.pid, '/usr/bin/other', readFacts)).toBeUndefined();
 });

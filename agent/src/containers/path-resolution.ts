@@ -9,6 +9,7 @@ import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/
 import { MAX_HOOK_COMMAND_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
 import type { HookCommand } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { COMMAND_BYTES } from '../kernel/gen/abi.ts';
+import { O_PATH } from '../kernel/load/process-probe.ts';
 import type { BoundContainer } from '../base/bound-container.ts';
 
 /** The largest number of path components that are followed for one path, including those of its symbolic links. */
@@ -78,8 +79,13 @@ export async function resolveCommands(
  * policy is checked against the script's path, but /proc/PID/exe shows only the interpreter. For example, `/app/run.sh`
  * appears as `/bin/sh /app/run.sh` with the process name `run.sh`. So this looks for an argument that matches the
  * process name.
+ * @param readFacts describes the script's file. It gets a link in /proc that leads straight to that file.
  */
-export async function findScript(pid: number, interpreter: string): Promise<ExecutablePath | undefined> {
+export async function findScript<Facts>(
+  pid: number,
+  interpreter: string,
+  readFacts: (link: string) => Promise<Facts>,
+): Promise<{ readonly path: ExecutablePath; readonly facts: Facts } | undefined> {
   const task = (await readHead(`/proc/${pid}/comm`)).slice(0, -1);
   const isNamesake = (path: string): boolean => basename(path).slice(0, COMMAND_BYTES - 1) === task;
   if (isNamesake(interpreter)) return undefined;
@@ -89,7 +95,14 @@ export async function findScript(pid: number, interpreter: string): Promise<Exec
     if (script === undefined) return undefined;
     const declared = /^#![ \t]*(\S+)/.exec(await readHead(`/proc/${pid}/root${script}`))?.[1];
     const isScript = declared !== undefined && (await findExecutable(pid, declared)) === interpreter;
-    return isScript ? toPolicyPath(script) : undefined;
+    const path = isScript ? toPolicyPath(script) : undefined;
+    if (path === undefined) return undefined;
+    const file = await open(`/proc/${pid}/root${script}`, O_PATH | constants.O_NOFOLLOW);
+    try {
+      return { path, facts: await readFacts(`/proc/self/fd/${file.fd}`) };
+    } finally {
+      await file.close();
+    }
   });
 }
 

@@ -49,11 +49,11 @@ export interface RunningProgram {
   /** Set if the executable is a file of the host, and not of the container. */
   readonly foreignRoot?: true;
   /**
-   * Whether the executable comes from the image or a volume, or was created or changed after the container started. The
-   * field is absent if that is not known, for example for a script.
+   * Whether the file at `path` comes from the image or a volume, or was created or changed after the container started.
+   * The field is absent if that is not known.
    */
   readonly fileState?: FileState;
-  /** Set if the executable is known to be on a volume that the container cannot write. It is not set for a script. */
+  /** Set if the file at `path` is known to be on a volume that the container cannot write. */
   readonly readOnlyVolume?: true;
   readonly initFile?: InitFile;
   /**
@@ -88,8 +88,15 @@ export interface RunningPrograms {
  * The facts that show whether a running file comes from the image, a volume or an init container.
  */
 interface FileSources extends MountFacts {
-  readonly stateOf?: (pid: number) => FileState | undefined;
+  readonly stateOf?: (link: string) => FileState | undefined;
   readonly pod?: Pick<ContainerFacts, 'podUid' | 'initTimes'> | undefined;
+}
+
+type FileOrigin = Pick<RunningProgram, 'fileState' | 'readOnlyVolume' | 'initFile'>;
+
+/** The executable or the script that a process runs. `link` is in /proc, and leads straight to that file. */
+interface RunningFile extends Pick<RunningProgram, 'pid' | 'otherMountNamespace'> {
+  readonly link: string;
 }
 
 /** Lists the programs that run in a cgroup and its descendants. A process that ends during the reading is left out. */
@@ -97,7 +104,7 @@ export async function readRunningPrograms(
   cgroupDirectory: string,
   mountNamespace: number,
   onUnreadable: () => void,
-  { stateOf, writableMounts, pod }: FileSources = {},
+  sources: FileSources = {},
 ): Promise<RunningPrograms> {
   const { pids, incomplete } = await processesBelow(cgroupDirectory);
   const programs: RunningProgram[] = [];
@@ -111,11 +118,7 @@ export async function readRunningPrograms(
       const status = await readProcessStatus(pid);
       const isEntering =
         !pids.has(status.parentPid) && (await isRuntimeEntering(pid, status, mountNamespace));
-      let program: RunningProgram = { ...(await readProgram(pid, mountNamespace, stateOf?.(pid))), fileId };
-      if (writableMounts !== undefined && (await isOnReadOnlyVolume(program, writableMounts)))
-        program = { ...program, readOnlyVolume: true };
-      const initFile = await readInitFile(program, pod);
-      if (initFile !== undefined) program = { ...program, initFile };
+      const program = { ...(await readProgram(pid, mountNamespace, sources)), fileId };
       if (isEntering) entering.push({ program, parentPid: status.parentPid });
       else programs.push(program);
     } catch (error) {
@@ -180,7 +183,7 @@ async function readFileId(pid: number): Promise<string> {
 async function readProgram(
   pid: number,
   mountNamespace: number,
-  fileState: FileState | undefined,
+  sources: FileSources,
 ): Promise<RunningProgram> {
   const link = await readlink(`/proc/${pid}/exe`, 'buffer');
   const namespace = await readMountNamespace(pid);
@@ -190,13 +193,14 @@ async function readProgram(
   if (path.subarray(0, MEMFD.length).equals(MEMFD)) {
     return { pid, path: path.subarray(MEMFD.length), kind: 'memfd', otherMountNamespace };
   }
-  const program: Writable<RunningProgram> = {
+  const readOrigin = (file: string) => readFileOrigin({ pid, link: file, otherMountNamespace }, sources);
+  const program: RunningProgram = {
     pid,
     path,
     kind: isDeleted ? 'deleted' : 'file',
     otherMountNamespace,
+    ...(await readOrigin(`/proc/${pid}/exe`)),
   };
-  if (fileState !== undefined) program.fileState = fileState;
   if (!isDeleted && mountNamespace !== 0) {
     const isOnHost = namespace === (await readMountNamespace(HOST_PID).catch(() => 0));
     const isHostFile = otherMountNamespace ? isOnHost : !isOnHost && (await isOnHostMount(pid));
@@ -204,9 +208,13 @@ async function readProgram(
     // If the process is an interpreter that runs a script, report the script's path. But report the executable itself
     // if it was created or changed after the container started. Otherwise a dropped program could hide by passing the
     // path of an allowed script as its argument.
-    const script = isChanged(fileState) ? undefined : await findScript(pid, path.toString());
-    if (script !== undefined)
-      return { pid, path: executablePathBytes(script), kind: 'file', shortened: true, otherMountNamespace };
+    const script = isChanged(program.fileState)
+      ? undefined
+      : await findScript(pid, path.toString(), readOrigin);
+    if (script !== undefined) {
+      const scriptPath = executablePathBytes(script.path);
+      return { pid, path: scriptPath, kind: 'file', shortened: true, otherMountNamespace, ...script.facts };
+    }
   }
   return isDeleted || path.includes(DOTTED) ? await withVolumePath(program, path) : program;
 }
@@ -216,7 +224,7 @@ async function readProgram(
  * `/config/..2026_03_01_08_00_00.1/run.sh` becomes `/config/run.sh`, which is the path that the pod uses.
  */
 async function withVolumePath(program: RunningProgram, path: Buffer): Promise<RunningProgram> {
-  const mount = await readExecutableMount(program.pid);
+  const mount = await readFileMount(program.pid, `/proc/${program.pid}/exe`);
   if (mount === undefined) return program;
   // The program is itself a mount point, as with `subPath`. After the kubelet has updated the volume, /proc shows such
   // a file as deleted. Its path still works, so report it as an ordinary file.
@@ -229,42 +237,51 @@ async function withVolumePath(program: RunningProgram, path: Buffer): Promise<Ru
   return { ...program, path: Buffer.concat([mount.path, path.subarray(end)]), shortened: true };
 }
 
-/**
- * Whether a program is on a volume that the container cannot write. It mirrors `is_read_only_volume` in bpf/volume.h.
- */
+/** Finds out whether a running file comes from the image, a volume or an init container. */
+async function readFileOrigin(
+  file: RunningFile,
+  { stateOf, writableMounts, pod }: FileSources,
+): Promise<FileOrigin> {
+  const fileState = stateOf?.(file.link);
+  if (fileState === undefined) return {};
+  const origin: Writable<FileOrigin> = { fileState };
+  if (fileState !== 'Volume' || file.otherMountNamespace) return origin;
+  if (writableMounts !== undefined && (await isOnReadOnlyVolume(file, writableMounts)))
+    origin.readOnlyVolume = true;
+  const initFile = await readInitFile(file, pod);
+  if (initFile !== undefined) origin.initFile = initFile;
+  return origin;
+}
+
+/** Whether the container cannot write the volume of a file. It mirrors `is_read_only_volume` in bpf/volume.h. */
 async function isOnReadOnlyVolume(
-  { pid, fileState, otherMountNamespace }: RunningProgram,
+  { pid, link }: RunningFile,
   writableMounts: readonly number[],
 ): Promise<boolean> {
-  if (fileState !== 'Volume' || otherMountNamespace) return false;
-  const mount = await readExecutableMount(pid);
+  const mount = await readFileMount(pid, link);
   return mount?.readOnly === true && !writableMounts.includes(mount.id);
 }
 
-/**
- * Finds out whether an init container wrote a running program's file. It mirrors `read_init_file` in bpf/init_file.h.
- */
+/** Finds out whether an init container wrote a file on a volume. It mirrors `read_init_file` in bpf/init_file.h. */
 async function readInitFile(
-  { pid, fileState, otherMountNamespace }: RunningProgram,
+  { pid, link }: RunningFile,
   pod: FileSources['pod'],
 ): Promise<InitFile | undefined> {
-  if (pod?.initTimes === undefined || fileState !== 'Volume' || otherMountNamespace) return undefined;
+  if (pod?.initTimes === undefined) return undefined;
   const mounts = findInitMounts(readMounts(pid) ?? [], pod.podUid, pod.initTimes);
-  const spans = mounts.get(await readMountId(`/proc/${pid}/exe`));
+  const spans = mounts.get(await readMountId(link));
   if (spans === undefined) return undefined;
   // Calling `stat` could hang on a remote file system. So call it only if `spans` is not empty, which means that the
-  // executable was on ext4 or XFS when its mount was read above.
-  return spans.length === 0
-    ? 'Unknown'
-    : dateFile(spans, pod.initTimes, (await stat(`/proc/${pid}/exe`)).ctimeMs);
+  // file was on ext4 or XFS when its mount was read above.
+  return spans.length === 0 ? 'Unknown' : dateFile(spans, pod.initTimes, (await stat(link)).ctimeMs);
 }
 
 /**
- * Returns the mount on which a process's executable lies, with the mount's path as it appears in /proc/PID/exe. Returns
+ * Returns the mount of the file that `link` leads to, with the mount's path as it appears in /proc/PID/exe. Returns
  * undefined if the process cannot see that mount, for example after a chroot.
  */
-async function readExecutableMount(pid: number) {
-  const id = await readMountId(`/proc/${pid}/exe`);
+async function readFileMount(pid: number, link: string) {
+  const id = await readMountId(link);
   const root = await readlink(`/proc/${pid}/root`, 'latin1');
   const mount = readMounts(pid)?.find((each) => each.id === id);
   const path = Buffer.from([root, mount?.mountPoint].filter((part) => part !== '/').join(''), 'latin1');

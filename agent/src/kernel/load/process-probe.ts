@@ -22,10 +22,12 @@ export interface ProcessProbe {
   rootDevice(pid: number): number;
   mountFacts(pid: number, rootDevice: number): MountFacts;
   /**
-   * Returns whether the process's executable comes from the image, lies on a volume, or was created or changed later.
-   * Returns undefined if the process has ended, the executable cannot be read, or `rootDevice` is 0.
+   * Returns whether a file of a container comes from the image, lies on a volume, or was created or changed later.
+   * Returns undefined if the file is gone or cannot be read, or if `rootDevice` is 0.
+   * @param link a link in /proc that leads straight to the file, such as `/proc/PID/exe`. The call is synchronous, so
+   * a path through the container's directories could block the agent.
    */
-  executableState(pid: number, rootDevice: number): FileState | undefined;
+  executableState(link: string, rootDevice: number): FileState | undefined;
 }
 
 /** Loads the BPF programs that inspect processes. `probeObject` is the path of the compiled bpf/probe.bpf.c. */
@@ -51,7 +53,7 @@ export function openProcessProbe(
     namespaceSerial: (pid, inodeNumber) => run('read_serial', `/proc/${pid}/ns/mnt`, inodeNumber),
     rootDevice: (pid) => run('read_device', `/proc/${pid}/root`),
     mountFacts: createMountReader(),
-    executableState: (pid, device) => toFileState(run('read_state', `/proc/${pid}/exe`, device)),
+    executableState: (link, device) => toFileState(run('read_state', link, device)),
     close: () => object.close(),
   };
 }
