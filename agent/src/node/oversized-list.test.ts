@@ -76,11 +76,10 @@ it('names the pods whose environments are too large for the list', async () => {
   expect(list.pods).toBe(0);
 });
 
-it('names no pods if the list fits, and points to an old runtime instead', async () => {
+it('names no pods if the list fits, and blames no runtime', async () => {
   for (const id of ['aa1', 'bb1']) await startContainer('1', id, 14);
   for (let each = 0; each < 3; each++) list.failed();
   await list.settled();
   expect(list.pods).toBe(0);
-  expect(reporting.lines.map(({ level }) => level)).toEqual(['warn']);
-  expect(reporting.lines[0]?.message).toContain('containerd before 1.7.26');
+  expect(reporting.lines).toEqual([]);
 });

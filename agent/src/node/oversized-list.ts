@@ -90,14 +90,7 @@ export function createOversizedPods(parts: {
       const found = await findLargePods();
       if (failed === 0) return;
       pods = found;
-      if (found.length === 0) {
-        log.warn(
-          { failures: failed },
-          'the container runtime keeps closing the connection before it has sent its containers; check its log. ' +
-            'containerd before 1.7.26 cannot send the containers of a full node, and must be updated',
-        );
-        return;
-      }
+      if (found.length === 0) return;
       log.error(
         { pods: found.slice(0, PODS_SHOWN_MAX), count: found.length },
         'the container runtime cannot send its containers: the environment variables of these pods are too large; ' +

@@ -258,6 +258,40 @@ describe('the connection', () => {
   });
 
   it.each([
+    { name: 'cri-o', version: '1.36.3' },
+    { name: 'containerd', version: 'v1.7.24' },
+  ])('that $name leaves waiting is explained by a stopping container', async (identity) => {
+    const runtime = await startRuntime(identity);
+    const { plugin, logged } = createPlugin();
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    const started = plugin.start();
+    await (await runtime.accept()).configure();
+    await vi.advanceTimersByTimeAsync(30_000);
+    vi.useRealTimers();
+    await Promise.all([runtime.serve(), started]);
+    expect(logged.join()).toMatch(/a container of this node is stopping; no pod can start/);
+    expect(logged.join()).not.toContain('containerd');
+  });
+
+  it.each([
+    { name: 'containerd', version: 'v1.7.25', isBlamed: true },
+    { name: 'containerd', version: '1.7.24~ds1', isBlamed: true },
+    { name: 'containerd', version: 'v1.7.26', isBlamed: false },
+    { name: 'containerd', version: 'v2.1.9', isBlamed: false },
+    { name: 'cri-o', version: '1.36.3', isBlamed: false },
+  ])('that $name $version closes before its list needs an update: $isBlamed', async (scene) => {
+    const runtime = await startRuntime(scene);
+    const { plugin, logged } = createPlugin();
+    const started = plugin.start();
+    const seen = await runtime.accept();
+    await seen.configure();
+    seen.hangUp();
+    await Promise.all([runtime.serve(), started]);
+    expect(logged.join().includes('containerd before 1.7.26')).toBe(scene.isBlamed);
+    expect(logged.join()).not.toContain('is stopping');
+  });
+
+  it.each([
     { outcome: 'fails', isSynchronized: false, expected: [100, 200, 400] },
     { outcome: 'succeeds', isSynchronized: true, expected: [100, 100, 100] },
   ])('backs off by $expected ms if a slow synchronization $outcome', async ({ isSynchronized, expected }) => {

@@ -131,6 +131,8 @@ export function createNriPlugin(options: NriPluginOptions): NriPlugin {
       if (performance.now() - synchronizedAt >= BACKOFF_RESET_MS) backoffMs = RECONNECT_FIRST_MS;
       notify(() => handlers.disconnected?.(reason));
     } else if (!isStopped()) {
+      const explanation = served.explainMissingList();
+      if (explanation !== undefined) log.warn({}, explanation);
       notify(() => handlers.unsynchronized?.());
     }
     return reason;

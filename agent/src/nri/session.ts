@@ -4,6 +4,7 @@
 
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
+import { isLimitedToSmallLists } from '@runtime-enforcer/api/platform/container-runtime';
 import { endsWithin, pauseBackground, urgently } from '../base/event-loop.ts';
 import { createNriConnection } from './connection.ts';
 import { nriMethodLabel, type NriCounters } from '../base/nri-counters.ts';
@@ -55,6 +56,13 @@ const HANDSHAKE_TIMEOUT_MS = 30_000;
  */
 const RECEIVE_PAUSE_MS = DEFAULT_REQUEST_TIMEOUT_MS;
 
+const WAITS_FOR_STOP =
+  'the container runtime has not accepted the agent yet, probably because a container of this node is stopping; ' +
+  'no pod can start on the node until that container has stopped, which can take the whole grace period of its pod';
+const LIST_TOO_LARGE =
+  'the container runtime closed the connection before it sent its containers; if that keeps happening, update it, ' +
+  'because containerd before 1.7.26 cannot send the containers of a full node';
+
 const EMPTY = new Uint8Array();
 
 interface NriSessionOptions {
@@ -87,6 +95,7 @@ export class NriSession {
    */
   #synchronized: Promise<void> | undefined;
   #firstPartAtMs: number | undefined;
+  #hasHandshakeTimedOut = false;
   #pendingCalls = 0;
   readonly #idleWaiters: (() => void)[] = [];
 
@@ -108,6 +117,7 @@ export class NriSession {
       },
     });
     this.#handshakeTimer = setTimeout(() => {
+      this.#hasHandshakeTimedOut = true;
       this.close(
         new Error(`the container runtime did not finish Synchronize within ${HANDSHAKE_TIMEOUT_MS} ms`),
       );
@@ -124,6 +134,16 @@ export class NriSession {
 
   close(reason: Error): void {
     this.#connection.close(reason);
+  }
+
+  /**
+   * Returns the likely cause and the remedy if this connection has ended before the runtime sent its list of
+   * containers. Returns undefined if the list has arrived, or if the cause is not known.
+   */
+  explainMissingList(): string | undefined {
+    if (this.#synchronized !== undefined) return undefined;
+    if (this.#hasHandshakeTimedOut) return WAITS_FOR_STOP;
+    return isLimitedToSmallLists(this.#runtime) ? LIST_TOO_LARGE : undefined;
   }
 
   #register(): void {

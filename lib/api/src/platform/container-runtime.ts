@@ -43,6 +43,17 @@ export function hasValidator(runtime: ContainerRuntime): boolean | undefined {
   return isSince(runtime, VALIDATOR_SINCE);
 }
 
+/** Whether the runtime starts a container although an NRI plugin has answered StartContainer with an error. */
+export function ignoresRefusedStart({ name }: ContainerRuntime): boolean {
+  return name === 'cri-o';
+}
+
+/** Whether the runtime is a containerd before 1.7.26, which cannot send an NRI plugin a list of more than 4 MiB. */
+export function isLimitedToSmallLists({ name, version = '' }: ContainerRuntime): boolean {
+  const [, patch] = /^v?1\.7\.(\d+)/.exec(version) ?? [];
+  return name === 'containerd' && patch !== undefined && Number(patch) < 26;
+}
+
 /** Returns the line of a runtime's configuration that enables NRI, or undefined for an unknown runtime. */
 export function nriSetting({ name }: ContainerRuntime): RuntimeSetting | undefined {
   return isRuntime(name) ? NRI_SETTINGS[name] : undefined;
