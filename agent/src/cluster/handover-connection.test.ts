@@ -48,6 +48,7 @@ interface Scene {
   readonly requestTimeoutMs?: number;
   readonly timings?: Partial<HandoverTimings>;
   readonly failOpen?: boolean;
+  readonly runtimeName?: string;
   readonly prepareApi?: (api: FakePolicyApi) => void;
 }
 
@@ -61,12 +62,13 @@ async function connect({
   api.hasColumns = true;
   scene.prepareApi?.(api);
   const server = await startFakeApiServer((request) => void api.answer(request));
-  const runtime = await startRuntime({ requestTimeoutMs });
+  const runtime = await startRuntime({ requestTimeoutMs, name: scene.runtimeName ?? 'containerd' });
   const { log, lines } = fakeReporting();
   const options = { failOpen };
   const policies = startPolicyPreview({ client: server.client, options, log, failures: () => undefined });
   await policies.listed;
   const requests: string[] = [];
+  const refusals: { name: string; startsUnchecked: boolean | undefined }[] = [];
   const connection = new HandoverConnection({
     plugin: {
       socketPath: path('nri.sock'),
@@ -81,6 +83,7 @@ async function connect({
       },
     },
     policies,
+    onRefused: (_pod, { name }, _reason, startsUnchecked) => void refusals.push({ name, startsUnchecked }),
     timings: { delayTimeouts: 10_000, ...scene.timings },
   });
   onTestFinished(async () => {
@@ -92,7 +95,7 @@ async function connect({
   const seen = await runtime.serve([NAMED, UNLABELLED, ELSEWHERE], containers);
   /** Resolves when the agent has received an event that it does not answer yet. */
   const received = (method: string) => expect.poll(() => requests, POLL).toContain(method);
-  return { connection, owned, holding, runtime, seen, lines, received };
+  return { connection, owned, holding, runtime, seen, lines, received, refusals };
 }
 
 /** Handlers that record their calls. */
@@ -193,6 +196,27 @@ describe('before the hold', () => {
     const { calls, handlers } = createOwner();
     await connection.toPlugin(handlers).start();
     expect(calls).toEqual(['list starting:running', 'connected']);
+  });
+
+  it.each([
+    ['containerd', false],
+    ['cri-o', true],
+  ])('reports whether %s starts a refused container unchecked: %s', async (runtimeName, startsUnchecked) => {
+    const starting = containerOf(NAMED, 'starting');
+    const { owned, holding, seen, lines, refusals } = await connect({
+      containers: [starting],
+      requestTimeoutMs: SHORT_TIMEOUT_MS,
+      runtimeName,
+    });
+    owned.abort();
+    await holding;
+    await expect(seen.createContainer(NAMED, containerOf(NAMED, 'next'))).rejects.toThrow(REPLACED);
+    await expect(seen.startContainer(NAMED, starting)).rejects.toThrow(REPLACED);
+    expect(refusals).toEqual([
+      { name: 'next', startsUnchecked: false },
+      { name: 'starting', startsUnchecked },
+    ]);
+    expect(lines.some(({ message }) => message.includes('can run unchecked'))).toBe(startsUnchecked);
   });
 });
 

@@ -13,7 +13,9 @@
 // end a pod with `restartPolicy: Never`.
 
 import { once } from 'node:events';
+import { ignoresRefusedStart } from '@runtime-enforcer/api/platform/container-runtime';
 import { endsWithin, withoutUrgency } from '../base/event-loop.ts';
+import type { ContainerNotices } from '../node/binding-reporter.ts';
 import { createRefusalMemory, describeRefusal } from '../node/refusals.ts';
 import { DEFAULT_REQUEST_TIMEOUT_MS } from '../nri/deadline.ts';
 import { ContainerRefusedError, type NriHandlers, type NriRuntime } from '../nri/handlers.ts';
@@ -70,7 +72,7 @@ interface HandoverConnectionParts {
   readonly plugin: Omit<NriPluginOptions, 'handlers'>;
   readonly policies: Omit<PolicyPreview, 'listed'>;
   /** Called when a container is refused, but not again for the kubelet's retries. */
-  readonly onRefused?: (pod: NriPodSandbox, container: NriContainer, reason: string) => void;
+  readonly onRefused?: ContainerNotices['refused'];
   /**
    * Called if the connection to the runtime ends before the runtime has sent its list of containers. It is no longer
    * called once this agent has taken over from the previous agent.
@@ -368,7 +370,22 @@ export class HandoverConnection {
     // This agent cannot bind containers yet, so it rejects the start of a container that must not run unchecked.
     // Normally it has already rejected the container's creation. This case remains for containers that were created
     // before the agent began to delay events.
-    if (this.isHolding && policies.isProtected(pod, container)) throw this.#refuse(pod, container, REPLACED);
+    if (!this.isHolding || !policies.isProtected(pod, container)) return;
+    // Only the agent that owns the node can make the kernel deny a container's execs. So if the runtime ignores the
+    // refusal, nothing keeps the container from running.
+    const startsUnchecked = ignoresRefusedStart(this.#runtime);
+    if (startsUnchecked) {
+      this.#parts.plugin.log.warn(
+        {
+          namespace: pod.namespace,
+          podName: pod.name,
+          containerName: container.name,
+          containerId: container.id,
+        },
+        'the container runtime ignores a refused start, so the container can run unchecked until this agent owns the node',
+      );
+    }
+    throw this.#refuse(pod, container, REPLACED, startsUnchecked);
   }
 
   #forget(container: NriContainer): void {
@@ -376,10 +393,15 @@ export class HandoverConnection {
     this.#changed.resolve(undefined);
   }
 
-  #refuse(pod: NriPodSandbox, container: NriContainer, reason: string): ContainerRefusedError {
+  #refuse(
+    pod: NriPodSandbox,
+    container: NriContainer,
+    reason: string,
+    startsUnchecked = false,
+  ): ContainerRefusedError {
     this.#refusals++;
-    if (this.refusalMemory.isNew(pod, container, { kind: 'late', reason }))
-      this.#parts.onRefused?.(pod, container, reason);
+    if (this.refusalMemory.isNew(pod, container, { kind: 'late', reason }) || startsUnchecked)
+      this.#parts.onRefused?.(pod, container, reason, startsUnchecked);
     return new ContainerRefusedError(describeRefusal(pod, container, reason));
   }
 }

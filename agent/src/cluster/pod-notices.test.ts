@@ -266,3 +266,29 @@ it('does not report a container as running right after its refusal', async () =>
   await notices.flush();
   expect(events).toHaveLength(1);
 });
+
+it('does not say that a container was prevented from starting if the runtime starts it unchecked', async () => {
+  notices.refused?.(pod(), container, 'the agent of this node is being replaced', true);
+  await notices.flush();
+  expect(events).toMatchObject([
+    {
+      reason: 'ContainerRefused',
+      message:
+        'Container main was refused, but the container runtime starts it anyway, so its programs can run unchecked ' +
+        'for a moment: the agent of this node is being replaced.',
+    },
+  ]);
+});
+
+it.each([
+  ['protect', 'ExecutableDenied', /^The agent denied "/],
+  ['monitor', 'ExecutableNotAllowed', /^The agent did not deny "/],
+] as const)(
+  'names no policy for an exec with the action %s in a refused container',
+  async (action, reason, text) => {
+    notices.violation({ ...violation, policyName: '', action });
+    await notices.flush();
+    expect(events).toMatchObject([{ reason, message: expect.stringMatching(text) as unknown }]);
+    expect(events[0]?.message).not.toMatch(/policy/i);
+  },
+);

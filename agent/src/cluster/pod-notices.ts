@@ -49,6 +49,9 @@ const UNCHECKED_STATES: readonly string[] = ['notEnforceable', 'waiting', 'refus
  */
 const API_UID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
+const STARTS_UNCHECKED =
+  'was refused, but the container runtime starts it anyway, so its programs can run unchecked for a moment';
+
 type PodReference = Pick<NriPodSandbox, 'namespace' | 'name' | 'uid'>;
 
 export interface PodNotices extends ContainerNotices {
@@ -135,11 +138,12 @@ export function createPodNotices(parts: {
   };
 
   return {
-    refused(pod, { id, name }, reason) {
+    refused(pod, { id, name }, reason, startsUnchecked = false) {
       // Remember this container, whose start the agent has rejected, until the runtime removes it. If the container is
       // bound to its policy later, `renew` writes a second Event to say that the problem is over.
       renewAt.set(id, performance.now() + RENEW_AFTER_MS);
-      noteContainer(pod, name, CONTAINER_EVENT.refused, `was prevented from starting: ${reason}`);
+      const outcome = startsUnchecked ? STARTS_UNCHECKED : 'was prevented from starting';
+      noteContainer(pod, name, CONTAINER_EVENT.refused, `${outcome}: ${reason}`);
     },
     boundAfterRefusal: (pod, { name }) =>
       noteContainer(
@@ -204,10 +208,16 @@ export function createPodNotices(parts: {
       const pod = { namespace, name, uid };
       const policy = `Policy ${shownName(policyName)}`;
       const what = `${quote(executablePath)} in container ${shownName(containerName)}`;
+      const reason = action === 'protect' ? 'ExecutableDenied' : 'ExecutableNotAllowed';
+      // A violation without a policy comes from a refused container that the runtime has started anyway.
+      if (policyName === '') {
+        note(pod, reason, describeRefusedExec(what, action));
+        return;
+      }
       const details = describeEventDetails(violation);
       if (action === 'protect') {
         const sentences = [`${policy} denied ${what}.`, ...details, describeDeveloperStep(violation)];
-        note(pod, 'ExecutableDenied', sentences.join(' '));
+        note(pod, reason, sentences.join(' '));
         return;
       }
       // This policy is in monitor mode. But if a policy for all pods of the namespace applies too, that one may have
@@ -216,7 +226,7 @@ export function createPodNotices(parts: {
         enforcedForAllPods({ policies }).length === 0
           ? 'The violation was only reported, and nothing was denied.'
           : 'This policy only reported the violation, and did not deny it.';
-      note(pod, 'ExecutableNotAllowed', [`${policy} does not allow ${what}.`, outcome, ...details].join(' '));
+      note(pod, reason, [`${policy} does not allow ${what}.`, outcome, ...details].join(' '));
     },
     counters() {
       const { written, suppressed, lost } = recorder.counters();
@@ -225,4 +235,16 @@ export function createPodNotices(parts: {
     flush: async () => await recorder.flush(),
     stop: async () => await recorder.stop(),
   };
+}
+
+/**
+ * Describes an exec in a container that the runtime started although the agent had refused it, as CRI-O does. The
+ * action is `monitor` only while the command `agent override` suspends the denials on the node.
+ */
+function describeRefusedExec(what: string, action: NodeViolation['action']): string {
+  const started = 'The container runtime started the container although the agent had refused it';
+  const remedy = `Allowing the file does not help. Fix the cause that the Event ${CONTAINER_EVENT.refused} names.`;
+  return action === 'protect'
+    ? `The agent denied ${what}. ${started}, so the agent denies all of its programs. ${remedy}`
+    : `The agent did not deny ${what}, because denials are switched off on this node. ${started}. ${remedy}`;
 }

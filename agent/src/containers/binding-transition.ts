@@ -9,8 +9,9 @@ const NO_FIRST_PROCESS =
   'the runtime did not report its first process, so the start of the container cannot be distinguished from a later exec; ' +
   'restart the container, or remove allowedInScripts, unlistedCommands and shells from its rules';
 const NO_OVERLAY =
-  'its root file system is not an overlay snapshot, so its files cannot be compared with the image; ' +
-  'use the overlayfs snapshotter, or remove drift, imageFiles and libraries from its rules';
+  'its root file system is not an overlay, so its files cannot be compared with the image; ' +
+  'use the snapshotter overlayfs in containerd or the storage driver overlay in CRI-O, ' +
+  'or remove drift, imageFiles and libraries from its rules';
 
 /** A policy that applies to a container, with a reference to the rules that the policy has for that container. */
 export interface BoundPolicy extends Pick<ContainerPolicy, 'role' | 'key'> {
