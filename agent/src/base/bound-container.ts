@@ -40,8 +40,8 @@ export interface ContainerFacts {
   readonly namespace: string;
   readonly labels: ReadonlyMap<string, string>;
   /**
-   * The image as the runtime names it. If the runtime names none, or another repository than the pod's spec does, the
-   * agent uses the name from the spec once it has read the pod. The value is empty if neither name is known.
+   * The image as the runtime names it. If the runtime names none, or another repository or tag than the pod's spec
+   * does, the agent uses the name from the spec once it has read the pod. The value is empty if neither name is known.
    */
   readonly image: string;
   /** The value of the container's environment variable `PATH`, if the runtime reports it. */

@@ -103,6 +103,40 @@ it.each([ORIGINAL, ''])("takes the image from the spec if the runtime reports '%
   expect((await identify(await start(), container('c1', reported))).image).toBe(MIRROR);
 });
 
+it.each([
+  ['report:1', 'docker.io/library/report:1'],
+  ['report', 'docker.io/library/report:latest'],
+  ['example.org/report:1@sha256:ab', 'example.org/report:1'],
+  ['example.org/report:1@sha256:ab', 'example.org/report@sha256:ab'],
+  ['example.org/report:1', 'example.org/report@sha256:ab'],
+])("keeps the runtime's name for the image %s if that is %s", async (written, reported) => {
+  putPod(written);
+  expect((await identify(await start(), container('c1', reported))).image).toBe(reported);
+});
+
+it.each(['example.org/report:2', 'example.org/report', 'example.org/report@sha256:ab'])(
+  'takes the image %s from the spec if the runtime reports another tag, also after a restart',
+  async (written) => {
+    putPod(written);
+    const identities = await start();
+    expect((await identify(identities, container('c1'))).image).toBe(written);
+    isUnavailable = true;
+    expect(identities.identify(container('c2')).image).toBe(written);
+  },
+);
+
+it("keeps the runtime's name for an image whose tag was changed in the running pod", async () => {
+  putPod('report:1');
+  const identities = await start();
+  await identify(identities, container('c1', 'docker.io/library/report:1'));
+  putPod('report:2');
+  const next = container('c2', 'docker.io/library/report:2');
+  expect([identities.identify(next).image, (await identify(identities, next)).image]).toEqual([
+    next.image,
+    next.image,
+  ]);
+});
+
 it('waits for the image of a container that is created while its pod is being read', async () => {
   putPod(MIRROR);
   const identities = await start();

@@ -2,7 +2,7 @@
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
-import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
+import { isNameAsWritten } from '@runtime-enforcer/api/schema/image-reference';
 import type { Priority } from '../base/rate-limiter.ts';
 import type { Pod, PodNames } from './pod-reader.ts';
 import type { PodIdentity } from './workload-lookup.ts';
@@ -178,13 +178,12 @@ export class KnownPod {
    * pod from the API server.
    * @param name the container's name
    * @param reported the image name that the runtime reported. It is the result if the cached spec of the pod names the
-   * same repository.
+   * same repository and tag. Another tag needs a new read, because the image in the spec may have been changed.
    */
   #findImage(name: string, reported: string): string | undefined {
     if (reported === '') return undefined;
     const written = this.#answer?.images.get(name);
-    if (written === reported) return reported;
-    if (written !== undefined && repositoryOf(written) === repositoryOf(reported)) return reported;
+    if (written !== undefined && isNameAsWritten(written, reported)) return reported;
     // A restarted container has the same `name` and the same `reported` image as an earlier container of this pod.
     // Reuse the `image` of that earlier container, so that a restart needs no request to the API server, which may be
     // unavailable.

@@ -18,6 +18,16 @@ export function isOfImage(wanted: string, reported: string): boolean {
 }
 
 /**
+ * Whether the name that a container runtime reports can stand for the image in a pod's spec. The name must have the
+ * same repository, and must not have another tag. A node can hold one image under several tags, and CRI-O then reports
+ * any of them.
+ */
+export function isNameAsWritten(written: string, reported: string): boolean {
+  const [one, other] = [parseReference(written), parseReference(reported)];
+  return one.repository === other.repository && (other.tag === undefined || other.tag === one.tag);
+}
+
+/**
  * Returns an image's name without tag and digest. Docker Hub's `docker.io/` and `library/` are removed too, because
  * runtimes differ in whether they report them. So `docker.io/library/nginx:1.27` becomes `nginx`.
  */
