@@ -108,8 +108,7 @@ export class BindingTable {
     if (previous === undefined) return tracked;
 
     const vacated = previous.slot === slot ? undefined : previous.slot;
-    if (vacated !== undefined)
-      for (const listener of this.#replacementListeners) listener(previous.container);
+    if (vacated !== undefined) this.#notifyReplaced(previous);
     void this.#release(vacated, previous.policies);
     return tracked;
   }
@@ -120,8 +119,14 @@ export class BindingTable {
    */
   async remove(containerId: string): Promise<void> {
     const tracked = this.#tracked.get(containerId);
+    if (tracked === undefined) return;
+    this.#notifyReplaced(tracked);
     this.#tracked.delete(containerId);
-    if (tracked !== undefined) await this.#release(tracked.slot, tracked.policies);
+    await this.#release(tracked.slot, tracked.policies);
+  }
+
+  #notifyReplaced({ container }: TrackedContainer): void {
+    for (const listener of this.#replacementListeners) listener(container);
   }
 
   /**

@@ -168,8 +168,8 @@ export interface ContainerBinder {
   container(containerId: string): BoundContainer | undefined;
   /**
    * Registers a listener that is called synchronously whenever a container's map entries are replaced by new ones, or
-   * are removed because the container no longer needs any. The listener receives the container as it was before, and
-   * must not throw.
+   * are removed because the container no longer needs any. It is also called when a container is unbound. The listener
+   * receives the container as it was before, and must not throw.
    */
   onReplaced(listener: (previous: BoundContainer) => void): void;
   /**

@@ -20,13 +20,15 @@ export interface RuntimeEvents {
   onBoundLate(container: LateContainer): void;
   /** Called when a container could not be bound, and another attempt may succeed. */
   onPending?(): void;
-  /** Called before a container that has ended is removed from the BPF maps. */
-  onRemove(container: BoundContainer): void;
 }
 
 /** Reports the states of containers as Events on their pods. The methods must not throw or block. */
 export interface ContainerNotices {
-  refused?(pod: NriPodSandbox, container: NriContainer, reason: string): void;
+  /**
+   * Reports a container that the agent has refused. `startsUnchecked` is true if the runtime ignores the refusal, and
+   * the agent cannot deny the container's execs either.
+   */
+  refused?(pod: NriPodSandbox, container: NriContainer, reason: string, startsUnchecked?: boolean): void;
   boundAfterRefusal?(pod: NriPodSandbox, container: NriContainer): void;
   /**
    * Reports a container that starts although its policy cannot be enforced. `NRI_FAILOPEN` or `POLICY_FAILOPEN` allows

@@ -363,7 +363,6 @@ export class NodeAgent {
         onReconciled: () => this.#onReconciled(),
         onBoundLate: (container) => this.#lateBindings.onFoundRunning(container),
         onPending: () => this.#containerWatch.compareSoon(),
-        onRemove: (container) => this.#counterReading.leave(container),
       },
     });
   }
@@ -463,7 +462,7 @@ export class NodeAgent {
         if (isComplete) policies.onPodsKnown();
         if (isComplete || !enforcer.pending) await this.#onReconciled();
       },
-      remove: this.#handlers.remove,
+      remove: (containerId) => binder.unbind(containerId),
       log,
       failures: metrics.failures,
     });

@@ -81,10 +81,9 @@ function createFixture(failOpen = false, existence: PolicyExistence = 'exists', 
     events: {
       onReconciled: () => Promise.resolve(void events.push('reconciled')),
       onBoundLate: ({ containerId }) => void events.push(`late ${containerId}`),
-      onRemove: ({ containerId }) =>
-        void events.push(`remove ${containerId} ${kernel.binder.container(containerId)?.state ?? 'removed'}`),
     },
   });
+  kernel.binder.onReplaced(({ containerId, state }) => void events.push(`remove ${containerId} ${state}`));
   const start = (of: NriPodSandbox, what = container()): Promise<void> =>
     handlers.startContainer(of, what, new AbortController().signal);
   return { kernel, handlers, start, events, notices, ...reporting };

@@ -66,8 +66,6 @@ export interface RuntimeHandlers extends NriHandlers {
   readonly report: (result: ReconcileReport) => void;
   /** Like `report`, but reports only what went wrong, such as a container whose policy is not loaded yet. */
   readonly reportProblems: (result: ReconcileReport) => void;
-  /** Unbinds a container that has ended. */
-  readonly remove: (containerId: string) => Promise<void>;
 }
 
 interface RuntimeHandlerParts extends ReportingParts, RefusalRuleParts {
@@ -92,7 +90,6 @@ export function createRuntimeHandlers(parts: RuntimeHandlerParts): RuntimeHandle
   return {
     report: (result) => reportBinding(parts, result),
     reportProblems: (result) => reportProblems(parts, result),
-    remove: (containerId) => remove(parts, containerId),
     async synchronize(pods, containers, runtime) {
       log.info(
         { runtime: runtime.name, version: runtime.version },
@@ -112,7 +109,7 @@ export function createRuntimeHandlers(parts: RuntimeHandlerParts): RuntimeHandle
     },
     removeContainer(_pod, { id }) {
       gate.forget(id);
-      return remove(parts, id);
+      return binder.unbind(id);
     },
   };
 }
@@ -367,12 +364,6 @@ class StartGate {
   }
 }
 
-async function remove({ binder, events }: RuntimeHandlerParts, containerId: string): Promise<void> {
-  const known = binder.container(containerId);
-  if (known !== undefined) events.onRemove(known);
-  await binder.unbind(containerId);
-}
-
 /**
  * Unbinds a container as soon as its last process has ended. It checks several times, and returns false if the
  * container is still running at the last check. Waiting for RemoveContainer would be too late, because the runtime may
@@ -385,7 +376,7 @@ async function removeOnceEnded(parts: RuntimeHandlerParts, containerId: string):
     await delay(pauseMs, undefined, { ref: false });
     if (binder.container(containerId) === undefined) return true;
     if (await binder.hasEnded(containerId)) {
-      await remove(parts, containerId);
+      await binder.unbind(containerId);
       return true;
     }
   }

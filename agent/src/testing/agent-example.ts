@@ -116,7 +116,6 @@ export async function createExampleAgent({
     events: {
       onReconciled: () => Promise.resolve(),
       onBoundLate: () => undefined,
-      onRemove: () => undefined,
     },
     notices: { notEnforceable: ({ problem = '' }) => void events.push(problem) },
   });

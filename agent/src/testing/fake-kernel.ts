@@ -60,6 +60,7 @@ export function createFakeKernel(): FakeKernel {
   const containers = new Map<string, BoundContainer>();
   const states = new PolicyStateMap();
   let identify: Parameters<ContainerBinder['identifyBy']>[0] | undefined;
+  const replacementListeners: ((previous: BoundContainer) => void)[] = [];
   let slots = 0;
   let override: Override = 'none';
   let onBatch: ((events: readonly ExecEvent[]) => void) | undefined;
@@ -149,7 +150,7 @@ export function createFakeKernel(): FakeKernel {
     },
     binder: {
       implicit: createImplicitPolicies(),
-      onReplaced: () => undefined,
+      onReplaced: (listener) => void replacementListeners.push(listener),
       async bind(pod, container) {
         await Promise.resolve();
         const error = fake.bindErrors.get(container.name);
@@ -171,6 +172,8 @@ export function createFakeKernel(): FakeKernel {
       hasVacated: () => false,
       hasEnded: (containerId) => Promise.resolve(fake.ended.has(containerId)),
       unbind(containerId) {
+        const known = containers.get(containerId);
+        if (known !== undefined) for (const listener of replacementListeners) listener(known);
         containers.delete(containerId);
         return Promise.resolve();
       },

@@ -31,10 +31,9 @@ import type { MemoryRuntime } from './memory-runtime.ts';
 
 const HOST_MOUNT_NAMESPACE = 4_026_531_841;
 const ROOT_DEVICE = 64;
-/** Every container has its root on an overlay, and no writable mount of a read-only volume. */
+/** No container has a writable mount of a read-only volume. */
 const PROBE = {
   namespaceSerial: (pid: number) => pid,
-  rootDevice: () => ROOT_DEVICE,
   mountFacts: () => ({ writableMounts: [] }),
   executableState: () => undefined,
 };
@@ -188,7 +187,7 @@ export class MemoryAgent {
     const grace = createGracePeriod(native);
     const slots = new ContainerSlots({
       ...common,
-      probe: PROBE,
+      probe: { ...PROBE, rootDevice: () => (runtime.hasOverlayRoots ? ROOT_DEVICE : 0) },
       grace,
       hostMountNamespace: HOST_MOUNT_NAMESPACE,
     });

@@ -34,6 +34,12 @@ export class MemoryRuntime {
   readonly cgroupRoot: string;
   /** While this is false, containers start and end without an NRI event, as a restored checkpoint does. */
   sendsEvents = true;
+  /** While this is true, a container starts although the agent has refused its start, as with CRI-O. */
+  ignoresRefusedStarts = false;
+  /** The name that the runtime reports for an image, by the name in the pod's spec. CRI-O can report another tag. */
+  readonly imageNames = new Map<string, string>();
+  /** While this is false, new containers have no overlay as their root, as with CRI-O's storage driver vfs. */
+  hasOverlayRoots = true;
   readonly #files: MemoryFiles;
   /** By the uid of the pod. */
   readonly #sandboxes = new Map<string, NriPodSandbox>();
@@ -65,7 +71,7 @@ export class MemoryRuntime {
         id,
         podSandboxId: sandbox.id,
         name: spec.name,
-        image: spec.image,
+        image: this.imageNames.get(spec.image) ?? spec.image,
         state: 'created',
         labels: new Map(),
         annotations: new Map(),
@@ -79,8 +85,10 @@ export class MemoryRuntime {
       try {
         await this.#notify((plugin) => plugin.startContainer(sandbox, running.container, 'dedicated'));
       } catch (error) {
-        await this.#remove(running);
-        throw error;
+        if (!this.ignoresRefusedStarts) {
+          await this.#remove(running);
+          throw error;
+        }
       }
       running.container.state = 'running';
       const logs = `/var/log/pods/${sandbox.namespace}_${sandbox.name}_${sandbox.uid}`;
@@ -98,6 +106,11 @@ export class MemoryRuntime {
     const sandbox = this.#sandboxes.get(uid);
     this.#sandboxes.delete(uid);
     if (sandbox !== undefined) this.#files.remove(`${this.cgroupRoot}${sandbox.cgroupParent}`);
+  }
+
+  /** Closes the connection to the agent, as a restart of the runtime does. The agent then connects again. */
+  disconnect(): void {
+    this.#plugin?.hangUp();
   }
 
   #accept(socket: Socket): void {
