@@ -38,7 +38,7 @@ spec:
       terminationGracePeriodSeconds: 0
       containers:
         - name: app
-          image: python:3.13-slim
+          image: docker.io/library/python:3.13-slim
           command: [python3, /app/server.py]
           readinessProbe:
             tcpSocket: { port: 8080 }

@@ -42,7 +42,7 @@ spec:
       terminationGracePeriodSeconds: 0
       containers:
         - name: app
-          image: python:3.13-slim
+          image: docker.io/library/python:3.13-slim
           command: [sh, -c, mkdir /tmp/work && exec python3 /app/server.py]
           readinessProbe:
             tcpSocket: { port: 8080 }

@@ -1,4 +1,4 @@
-image: debian:stable-slim
+image: docker.io/library/debian:stable-slim
 # The resolved path of /bin/sh in the image.
 shell: /usr/bin/dash
 mode: protect
