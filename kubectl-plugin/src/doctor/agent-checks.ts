@@ -7,7 +7,8 @@ import {
   VALIDATOR_SINCE,
 } from '@runtime-enforcer/api/platform/container-runtime';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
-import { isAwaitingKubelet, isReady, nodeOf } from '../cluster/components.ts';
+import { agentStandings } from '../cluster/agent-standings.ts';
+import { isAwaitingKubelet, isReady, isTerminating, nodeOf } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
 import { counted, shortList } from '../output/named.ts';
 import { filterLines } from '../output/shell-word.ts';
@@ -17,9 +18,10 @@ import { checkExpiry } from './installation-checks.ts';
 import { describePodState, intendedNodeOf, isUnreachable, toInspectCommand } from './stalled-pods.ts';
 import { withChartRepair } from './chart-repair.ts';
 import { checkAgentSelector } from './agent-selector.ts';
+import { checkStandby, describeBarredAgent } from './handover.ts';
 import { checkNodePressure, isRejectedForPressure } from './node-pressure.ts';
 import { checkRefusedAgents, missingDriverCause } from './platform-checks.ts';
-import { hasWorkingAgent, isInRollout, isJoining, isLeaving, servedNodes } from './progress.ts';
+import { hasWorkingAgent, isInRollout, isJoining, isLeaving, servedNodes, standingsOf } from './progress.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
 const AGENT_ERROR = { check: 'agents', severity: 'error' } as const;
@@ -47,11 +49,21 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
     .filter(isUnreachable)
     .map(({ metadata }) => metadata.name)
     .filter((name) => !isLeaving(name, facts) && !isJoining(name, facts));
+  const standings = standingsOf(facts);
+  const served = servedNodes(facts);
+  const unready = findUnreadyAgents(facts, unreachable);
   const findings: Finding[] = [
     ...ofDaemonSet,
     ...reportUnreachableNodes(unreachable),
     ...checkNodePressure(facts),
-    ...reportUnreadyAgents(facts, unreachable),
+    ...unready.map((agent) => ({
+      ...AGENT_ERROR,
+      subject: `agent ${objectKey(agent)} on node ${intendedNodeOf(agent)}`,
+      ...(standings.get(agent) === 'barred'
+        ? describeBarredAgent(agent)
+        : findCause(agent, facts, served?.has(intendedNodeOf(agent)) === true)),
+    })),
+    ...checkStandby(facts, new Set([...unreachable, ...unready.map(intendedNodeOf)])),
   ];
   // If the DaemonSet cannot create its pods, or selects the wrong nodes, `doctor` already reports that error. Do not
   // also report each node that lacks an agent.
@@ -76,7 +88,9 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
   return findings;
 }
 
-function reportUnreadyAgents(facts: ClusterFacts, unreachable: readonly string[]): Finding[] {
+/** Returns the agents that are not ready, unless that is normal for the moment, or another finding explains it. */
+function findUnreadyAgents(facts: ClusterFacts, unreachable: readonly string[]): Pod[] {
+  const standings = standingsOf(facts);
   const agents = itemsOf(facts.agents);
   const withEndedPod = new Set(agents.filter(isFinished).map(nodeOf));
   const isReportedElsewhere = (pod: Pod): boolean =>
@@ -92,19 +106,19 @@ function reportUnreadyAgents(facts: ClusterFacts, unreachable: readonly string[]
   const isWorking = hasWorkingAgent(facts);
   return agents
     .filter((agent) => !isReady(agent) && !isReportedElsewhere(agent))
-    .filter((agent) => !isWorking || !isExpected(agent))
-    .map((agent) => {
-      const samples = itemsOf(parseMetrics(facts.agentMetrics.get(objectKey(agent))));
-      const cause =
-        missingDriverCause(facts, agent) ??
-        whyNotReady(agent, samples, nriAdvice(facts.nodes, agent)) ??
-        describeUnreadyAgent(agent, facts);
-      return {
-        ...AGENT_ERROR,
-        subject: `agent ${objectKey(agent)} on node ${intendedNodeOf(agent)}`,
-        ...cause,
-      };
-    });
+    .filter(
+      (agent) =>
+        !isWorking || !isExpected(agent) || (standings.get(agent) === 'barred' && !isTerminating(agent)),
+    );
+}
+
+function findCause(agent: Pod, facts: ClusterFacts, isNodeServed: boolean): Cause {
+  const samples = itemsOf(parseMetrics(facts.agentMetrics.get(objectKey(agent))));
+  return (
+    missingDriverCause(facts, agent) ??
+    whyNotReady(agent, samples, nriAdvice(facts.nodes, agent)) ??
+    describeUnreadyAgent(agent, facts, isNodeServed)
+  );
 }
 
 function reportUnreachableNodes(names: readonly string[]): Finding[] {
@@ -127,10 +141,10 @@ function reportUnreachableNodes(names: readonly string[]): Finding[] {
   ];
 }
 
-function describeUnreadyAgent(agent: Pod, facts: ClusterFacts): Cause {
+function describeUnreadyAgent(agent: Pod, facts: ClusterFacts, isNodeServed: boolean): Cause {
   const state = describePodState(agent);
   const repair = toInspectCommand(agent, facts);
-  const consequence = servedNodes(facts)?.has(intendedNodeOf(agent))
+  const consequence = isNodeServed
     ? 'Another agent still serves the node.'
     : 'Until an agent is ready, containers that start on the node may run unchecked.';
   if (!isFinished(agent))
@@ -234,7 +248,10 @@ function execIn({ metadata }: Pod): string {
 /** Reports the problems that the metrics of ready agents show, such as a detached eBPF program. */
 export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
   const check = 'agent-metrics';
+  // An agent on standby has let go of the eBPF program and of the runtime. Its metrics would look like faults.
+  const standings = standingsOf(facts);
   const scraped = itemsOf(facts.agents)
+    .filter((agent) => standings.get(agent) !== 'standby')
     .filter((agent) => isReady(agent) && facts.agentMetrics.has(objectKey(agent)))
     .filter((agent) => agent.metadata.deletionTimestamp === undefined && !isLeaving(nodeOf(agent), facts))
     .map((agent) => ({ agent, samples: parseMetrics(facts.agentMetrics.get(objectKey(agent))) }));
@@ -311,11 +328,12 @@ function overrideIn(samples: readonly Sample[]): string | undefined {
 
 /**
  * Returns whether the command `agent override` currently replaces the mode of all policies on a node. The answer is
- * read from the metrics of the node's ready agent, and is false if there are no such metrics.
+ * read from the metrics of the agent that serves the node, and is false if there are no such metrics.
  */
 export function showsOverride(facts: ClusterFacts, nodeName: string): boolean {
-  return itemsOf(facts.agents).some((agent) => {
-    if (nodeOf(agent) !== nodeName || !isReady(agent)) return false;
+  const ofNode = itemsOf(facts.agents).filter((agent) => nodeOf(agent) === nodeName);
+  return [...agentStandings(ofNode, facts.agentMetrics)].some(([agent, standing]) => {
+    if (standing !== 'serving') return false;
     const samples = parseMetrics(facts.agentMetrics.get(objectKey(agent)));
     return samples.ok && overrideIn(samples.value) !== undefined;
   });
@@ -351,7 +369,9 @@ export function checkRuntimes({ nodes }: ClusterFacts): readonly Finding[] {
  * Nodes with the same description share one line.
  */
 export function runtimeLines({ nodes, agents, agentMetrics }: ClusterFacts): readonly string[] {
-  const agentOn = new Map(itemsOf(agents).map((agent) => [nodeOf(agent), agent]));
+  const agentOn = new Map<string, Pod>();
+  for (const [agent, standing] of standingsOf({ agents, agentMetrics }))
+    if (standing === 'serving' || !agentOn.has(nodeOf(agent))) agentOn.set(nodeOf(agent), agent);
   const runtimes = itemsOf(nodes).map((node) => {
     const agent = agentOn.get(node.metadata.name);
     const samples = itemsOf(parseMetrics(agent && agentMetrics.get(objectKey(agent))));

@@ -1,6 +1,8 @@
 // This file distinguishes changes that are still in progress from faults, so that `doctor` does not report a rollout or
 // a new node that is progressing normally.
-import { isReady, nodeOf } from '../cluster/components.ts';
+import type { AgentStanding } from '@runtime-enforcer/api/status/nodes/agent-standing';
+import { agentStandings, nodesWithServingAgent } from '../cluster/agent-standings.ts';
+import { isReady, isTerminating } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
 import { type ClusterFacts, controllerFlag, itemsOf } from './facts.ts';
 
@@ -76,17 +78,27 @@ export function isInRollout(agent: Pod, facts: ClusterFacts): boolean {
   );
 }
 
-/**
- * Returns whether any agent is ready or is being deleted. If none is, `doctor` treats an unready agent as a broken
- * installation rather than as a rollout.
- */
-export function hasWorkingAgent({ agents }: ClusterFacts): boolean {
-  return itemsOf(agents).some((agent) => isReady(agent) || agent.metadata.deletionTimestamp !== undefined);
+/** Returns what each agent does for its node. */
+export function standingsOf({
+  agents,
+  agentMetrics,
+}: Pick<ClusterFacts, 'agents' | 'agentMetrics'>): ReadonlyMap<Pod, AgentStanding> {
+  return agentStandings(itemsOf(agents), agentMetrics);
 }
 
-/** Returns the names of the nodes with a ready agent, or undefined if the agents could not be listed. */
-export function servedNodes({ agents }: ClusterFacts): ReadonlySet<string> | undefined {
-  return agents.ok ? new Set(agents.value.filter(isReady).map(nodeOf)) : undefined;
+/**
+ * Returns whether any agent is being deleted, or is ready and not known to be on standby. If there is no such agent,
+ * `doctor` treats an unready agent as a broken installation rather than as a rollout.
+ */
+export function hasWorkingAgent(facts: ClusterFacts): boolean {
+  return [...standingsOf(facts)].some(
+    ([agent, standing]) => (isReady(agent) && standing !== 'standby') || isTerminating(agent),
+  );
+}
+
+/** Returns the names of the nodes that an agent serves, or undefined if the agents could not be listed. */
+export function servedNodes({ agents, agentMetrics }: ClusterFacts): ReadonlySet<string> | undefined {
+  return agents.ok ? nodesWithServingAgent(agents.value, agentMetrics) : undefined;
 }
 
 function findNode(name: string, nodes: ClusterFacts['nodes']): Node | undefined {

@@ -9,6 +9,7 @@ import { isReady, nodeOf } from '../cluster/components.ts';
 import { counted, shortList } from '../output/named.ts';
 import { parseMetrics } from './agent-checks.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
+import { standingsOf } from './progress.ts';
 import { logsOf } from './stalled-pods.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
@@ -68,13 +69,17 @@ function reportedBy(agent: Pod, { agentMetrics }: AgentEvidence): readonly Unche
 export function findStartedWithoutAgent(facts: AgentEvidence): readonly Omit<Unchecked, 'cause'>[] {
   const answers = (agent: Pod): boolean =>
     isReady(agent) || facts.agentMetrics.get(objectKey(agent))?.ok === true;
+  const standings = standingsOf(facts);
   const agentsByNode = Map.groupBy(itemsOf(facts.agents), nodeOf);
   const found: Omit<Unchecked, 'cause'>[] = [];
   for (const pod of itemsOf(facts.boundPods)) {
-    const agents = agentsByNode.get(nodeOf(pod)) ?? [];
+    const ofNode = agentsByNode.get(nodeOf(pod)) ?? [];
+    const agents = ofNode.filter((each) => standings.get(each) !== 'standby');
     const [agent] = agents;
     if (agent === undefined || agents.some(answers)) continue;
-    const failedAtMs = Math.min(...agents.map(unreadySinceMs));
+    // An agent on standby served the node while the new agent was starting, so only the new agent's exit counts.
+    const hasStandby = agents.length < ofNode.length;
+    const failedAtMs = Math.min(...agents.map(hasStandby ? exitedAtMs : unreadySinceMs));
     const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
     for (const { name, state } of [...initContainerStatuses, ...containerStatuses]) {
       if (Date.parse(String(state?.running?.startedAt)) >= failedAtMs)
@@ -91,6 +96,13 @@ export function findStartedWithoutAgent(facts: AgentEvidence): readonly Omit<Unc
 function unreadySinceMs({ metadata, status }: Pod): number {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready');
   return Date.parse(String(ready?.lastTransitionTime ?? metadata.creationTimestamp)) || Infinity;
+}
+
+/** Returns when an agent's container last exited, or Infinity if it never has. */
+function exitedAtMs({ status }: Pod): number {
+  const [container] = status?.containerStatuses ?? [];
+  const exit = container?.state?.terminated ?? container?.lastState?.terminated;
+  return Date.parse(String(exit?.finishedAt)) || Infinity;
 }
 
 function nameContainers(containers: readonly unknown[]): string {
