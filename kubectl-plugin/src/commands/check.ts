@@ -15,7 +15,7 @@ import { toImageReference } from '../image/reference.ts';
 import { junitReport } from '../output/junit.ts';
 import { counted } from '../output/named.ts';
 import { printData } from '../output/print.ts';
-import { asWarning, checkLinks, checkPaths, checkRules, type Finding } from '../drafts/findings.ts';
+import { asWarning, checkLinks, checkRules, type Finding } from '../drafts/findings.ts';
 import { readManifests } from '../base/manifest-files.ts';
 import { analyze } from '../drafts/container-draft.ts';
 import { findPolicies, type ManifestPolicies } from '../drafts/manifest-policies.ts';
@@ -26,6 +26,7 @@ import {
   titleOf,
   type WorkloadContainer,
 } from '../drafts/manifest-workloads.ts';
+import { checkPathsOnAllPlatforms } from '../drafts/platform-paths.ts';
 import { checkStarts, GAPS_ANNOTATION, toGapEntry } from '../drafts/start-findings.ts';
 import { type CheckOptions, checkWorkloads, type Report, toReport } from '../drafts/workload-check.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
@@ -208,7 +209,14 @@ async function checkImage(
   // Check that the allowed paths exist in the image. Skip that for a cluster policy, whose paths may be meant for other
   // images.
   const pathFindings =
-    policy === implicit.clusterWide ? [] : checkPaths(rules.executables, container, [analysis]);
+    policy === implicit.clusterWide
+      ? []
+      : await checkPathsOnAllPlatforms(
+          rules.executables,
+          container,
+          [{ image: given.image, analysis }],
+          reader,
+        );
   return toReport(policy, [
     ...doubts.map((message): Finding => ({ check: 'binding', status: 'warning', message })),
     // A pod can replace the image's default command, so a problem with that command is only a warning.

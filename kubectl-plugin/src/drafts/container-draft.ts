@@ -11,6 +11,7 @@ import { type ContainerView, createContainerView, isOnVolume } from './exec-anal
 import { findStarts, type Start, type Starts } from './exec-analysis/find-starts.ts';
 import { formatGap, type Gap } from './exec-analysis/gap.ts';
 import type { WorkloadContainer } from './manifest-workloads.ts';
+import { findPodPlatform } from './pod-platform.ts';
 import { readVolumeImages } from './exec-analysis/volumes.ts';
 
 /** The image name in manifests whose real image is set later by Istio's sidecar injector. */
@@ -40,14 +41,16 @@ export interface ContainerDraft {
 }
 
 /**
- * Reads the image of a container, and finds the programs that the container starts, without running it.
+ * Reads the image of a container, and finds the programs that the container starts, without running it. If the pod
+ * asks for one architecture, the image is read for that architecture.
  * @throws PluginError if the image cannot be read, or a script is nested too deeply
  */
 export async function analyzeContainer(reader: ImageReader, source: WorkloadContainer): Promise<Analysis> {
   const remedy =
     'if an admission webhook sets the image, pass a running pod instead: kubectl get pod NAME -o yaml | kubectl runtime-enforcer … -f -';
   if (source.image === '') throw new PluginError('the container has no image', remedy);
-  const image = await reader.read(source.image).catch((cause: unknown) => {
+  const platform = findPodPlatform(source.podSpec);
+  const image = await reader.read(source.image, platform).catch((cause: unknown) => {
     if (source.image !== PLACEHOLDER_IMAGE) throw cause;
     throw new PluginError(
       `the image name ${quote(source.image)} only stands in for an image that is set later`,
@@ -55,7 +58,7 @@ export async function analyzeContainer(reader: ImageReader, source: WorkloadCont
       { cause },
     );
   });
-  return analyze(createContainerView(image, source, await readVolumeImages(reader, source)));
+  return analyze(createContainerView(image, source, await readVolumeImages(reader, source, platform)));
 }
 
 export function analyze(view: ContainerView): Analysis {

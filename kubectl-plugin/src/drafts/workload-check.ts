@@ -8,7 +8,7 @@ import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { Manifest } from '../base/manifest-files.ts';
 import type { ImageReader } from '../image/image-reader.ts';
 import { type Analysis, analyzeContainer, describeFailure } from './container-draft.ts';
-import { asWarning, checkLinks, checkPaths, checkRules, type Finding } from './findings.ts';
+import { asWarning, checkLinks, checkRules, type Finding } from './findings.ts';
 import {
   type ManifestPolicies,
   type ManifestPolicy,
@@ -22,6 +22,7 @@ import {
   type ManifestWorkload,
   titleOf,
 } from './manifest-workloads.ts';
+import { type AnalyzedContainer, checkPathsOnAllPlatforms } from './platform-paths.ts';
 import { checkStarts, type CheckedPolicy } from './start-findings.ts';
 
 /** The findings for a workload or a policy. */
@@ -40,10 +41,10 @@ export interface CheckOptions {
 }
 
 /**
- * Maps each allow-list of a policy to the containers that use that list. Each container is represented by the analysis
- * of its image, or by undefined if the image could not be read or analyzed.
+ * Maps each allow-list of a policy to the containers that use that list. A container is undefined if its image could
+ * not be read or analyzed.
  */
-type Users = Map<ContainerRules, (Analysis | undefined)[]>;
+type Users = Map<ContainerRules, (AnalyzedContainer | undefined)[]>;
 
 /**
  * Checks that the policies allow what each workload starts, and then that the paths in each policy exist in the images
@@ -60,6 +61,10 @@ export async function checkWorkloads(
     const findings = await checkWorkload(workload, policies.in(workload.namespace), options, users);
     reports.push({ subject: workload.title, file: workload.file, findings });
   }
+  for (const policy of policies.namespaced) {
+    const findings = await checkPolicy(policy, users, options.reader);
+    reports.push(toReport(policy, [...findings, ...checkRules(pathWarnings(policy.spec))]));
+  }
   const selected = new Set(
     workloads.map(({ namespace }) => policies.in(namespace).implicit.clusterWide?.data),
   );
@@ -70,9 +75,6 @@ export async function checkWorkloads(
   };
   return [
     ...reports,
-    ...policies.namespaced.map((policy) =>
-      toReport(policy, [...checkPolicy(policy, users), ...checkRules(pathWarnings(policy.spec))]),
-    ),
     ...policies.cluster.flatMap((policy) => {
       const findings = [
         ...(selected.has(policy.data) ? [] : [unused]),
@@ -126,8 +128,9 @@ async function checkWorkload(
     } catch (error) {
       findings.push({ check: 'image', status: 'failed', container, message: describeFailure(error) });
     }
+    const user = analysis && { image: source.image, source, analysis };
     for (const written of policies.flatMap(({ policy }) => writtenRulesOf(policy, container)))
-      users.set(written, [...(users.get(written) ?? []), analysis]);
+      users.set(written, [...(users.get(written) ?? []), user]);
   }
   return findings;
 }
@@ -197,15 +200,19 @@ function findBinding(
   return { named, status: 'failed', message };
 }
 
-function checkPolicy({ spec }: ManifestPolicy, users: Users): readonly Finding[] {
-  const check = (container: string, rules: ContainerRules): readonly Finding[] => {
-    const analyses = users.get(rules);
-    if (analyses === undefined)
+async function checkPolicy(
+  { spec }: ManifestPolicy,
+  users: Users,
+  reader: ImageReader,
+): Promise<readonly Finding[]> {
+  const check = async (container: string, rules: ContainerRules): Promise<readonly Finding[]> => {
+    const analyzed = users.get(rules);
+    if (analyzed === undefined)
       return [
         aboutContainer(container, 'warning', 'no workload in the files uses the rules for this container'),
       ];
-    if (analyses.every((each) => each !== undefined))
-      return checkPaths(rules.executables, container, analyses);
+    if (analyzed.every((each) => each !== undefined))
+      return await checkPathsOnAllPlatforms(rules.executables, container, analyzed, reader);
     return [
       {
         check: 'path',
@@ -215,9 +222,10 @@ function checkPolicy({ spec }: ManifestPolicy, users: Users): readonly Finding[]
       },
     ];
   };
-  const named = [...spec.rulesByContainer].flatMap(([container, rules]) => check(container, rules));
+  const named: Finding[] = [];
+  for (const [container, rules] of spec.rulesByContainer) named.push(...(await check(container, rules)));
   if (spec.defaultRules === undefined || !users.has(spec.defaultRules)) return named;
   // A path in `defaultRules` that is in none of the images gets only a warning. It may be meant for a container that
   // the manifests do not show, such as an injected sidecar.
-  return [...named, ...check('defaultRules', spec.defaultRules).map(asWarning)];
+  return [...named, ...(await check('defaultRules', spec.defaultRules)).map(asWarning)];
 }

@@ -7,12 +7,33 @@ const INSPECT_TIMEOUT_MS = 30_000;
 
 export type Engine = 'docker' | 'podman';
 
-/**
- * Returns whether Docker or Podman has an image locally. Returns false if the engine is not installed or not running.
- */
-export function hasEngineImage(engine: Engine, image: string): boolean {
-  const options = { stdio: 'ignore', timeout: INSPECT_TIMEOUT_MS } as const;
-  return spawnSync(engine, ['image', 'inspect', '--', image], options).status === 0;
+/** Matches what Docker and Podman print if they have no image of a name, or if no image can have that name. */
+const NO_SUCH_IMAGE = /no such (?:image|object)|image not known|invalid reference format/i;
+
+export type EngineLookup =
+  | { readonly outcome: 'found' | 'absent' }
+  | { readonly outcome: 'notInstalled' | 'failed'; readonly problem: string };
+
+/** Asks Docker or Podman whether it has an image locally. If the engine gives no answer, `problem` says why. */
+export function lookUpEngineImage(engine: Engine, image: string): EngineLookup {
+  const { status, signal, stderr, error } = spawnSync(engine, ['image', 'inspect', '--', image], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+    encoding: 'utf8',
+    timeout: INSPECT_TIMEOUT_MS,
+  });
+  if (status === 0) return { outcome: 'found' };
+  const { code, message }: Partial<NodeJS.ErrnoException> = error ?? {};
+  if (code === 'ENOENT')
+    return { outcome: 'notInstalled', problem: `the command ${engine} is not installed` };
+  if (code === 'ETIMEDOUT')
+    return {
+      outcome: 'failed',
+      problem: `${engine} did not answer within ${INSPECT_TIMEOUT_MS / 1_000} seconds`,
+    };
+  const reason = message ?? stderr.trim().replaceAll(/\s+/g, ' ');
+  if (NO_SUCH_IMAGE.test(reason)) return { outcome: 'absent' };
+  const ending = signal ?? `exit code ${status}`;
+  return { outcome: 'failed', problem: `${engine} could not be asked for the image: ${reason || ending}` };
 }
 
 /**

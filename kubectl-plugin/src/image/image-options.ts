@@ -7,7 +7,7 @@ import { DOCKER_HUB, toRegistryName } from './reference.ts';
 import type { RegistryOptions } from './registry.ts';
 
 /** The platforms that the agent runs on, in order of preference. */
-const NODE_PLATFORMS = ['linux/amd64', 'linux/arm64'];
+export const NODE_PLATFORMS: readonly string[] = ['linux/amd64', 'linux/arm64'];
 
 export type ImageSource = 'file' | Engine | 'registry';
 
@@ -22,7 +22,8 @@ const SOURCES = new Map<string, readonly ImageSource[]>([
 ]);
 
 export interface ImageOptions extends RegistryOptions {
-  readonly platforms: readonly string[];
+  /** The platform that the user chose with `--platform`, such as `linux/arm64`. */
+  readonly platform: string | undefined;
   readonly sources: readonly ImageSource[];
   /**
    * The archive files that the user passed with `--image-archive`. Images are looked up in these before any other
@@ -43,7 +44,7 @@ export function parseImageOptions(
   const mirrors = options.texts('registry-mirror').map(parseMirror);
   const plainMirrors = mirrors.filter(({ url }) => url.protocol === 'http:').map(({ url }) => url.host);
   return {
-    platforms: platform === undefined ? NODE_PLATFORMS : [parsePlatform(platform)],
+    platform: platform === undefined ? undefined : parsePlatform(platform),
     sources: sources.length > 0 ? sources : defaults.sources,
     archives: options
       .texts('image-archive')

@@ -22,6 +22,7 @@ import {
   writeImage,
   writeTestFile,
 } from '../testing/image-example.ts';
+import { createFakeCluster } from '../testing/fake-cluster.ts';
 import { decompress } from './byte-stream.ts';
 import { listExecutables } from './executables.ts';
 import { resolvePath } from './file-tree.ts';
@@ -153,15 +154,54 @@ describe('archives', async () => {
     );
   });
 
+  /** Replaces the PATH with one directory, in which the client of `engine` is this shell script. */
+  function installEngine(engine: string, script: string): void {
+    const client = writeTestFile(engine, `#!/bin/sh\n${script}\n`);
+    chmodSync(client, 0o755);
+    vi.stubEnv('PATH', dirname(client));
+  }
+
   it('asks the client of a container engine', async () => {
-    const script = `#!/bin/sh\n[ "$4" = web ] && /bin/cat ${writeTestFile('web.tar', tar)}\n`;
-    const podman = writeTestFile('podman', script);
-    chmodSync(podman, 0o755);
-    vi.stubEnv('PATH', dirname(podman));
-    expect(await list('web', { imageSrc: 'docker,podman' })).toEqual(['/app']);
-    await expect(list('other', { imageSrc: 'daemon' })).rejects.toThrow(
-      'not found in the sources docker, podman',
+    const saved = writeTestFile('web.tar', tar);
+    installEngine(
+      'podman',
+      `[ "$4" = web ] && exec /bin/cat ${saved}; echo "Error: $4: image not known" >&2; exit 125`,
     );
+    expect(await list('web', { imageSrc: 'docker,podman' })).toEqual(['/app']);
+    await expect(list('other', { imageSrc: 'daemon' })).rejects.toMatchObject({
+      message: 'image other: not found in the sources podman; the command docker is not installed',
+      remedy: expect.stringContaining('check the name of the image') as string,
+    });
+  });
+
+  const STOPPED = 'Cannot connect to the Docker daemon. Is the docker daemon running?';
+  const ASK = 'make sure that "docker image ls" works';
+
+  it.each([
+    ['docker', `echo '${STOPPED}' >&2`, `docker could not be asked for the image: ${STOPPED}`, ASK],
+    ['docker', ':', 'docker could not be asked for the image: exit code 1', ASK],
+    ['podman', ':', 'the command docker is not installed', ASK],
+    [
+      'docker',
+      'echo "Error: No such image: web" >&2',
+      'not found in the sources docker',
+      'check the name of the image',
+    ],
+  ])('names the cause if only %s is installed, and fails after %j', async (engine, script, cause, remedy) => {
+    installEngine(engine, `${script}; exit 1`);
+    await expect(list('web', { imageSrc: 'docker' })).rejects.toMatchObject({
+      message: `image web: ${cause}`,
+      remedy: `${remedy}, or choose other sources with --image-src`,
+    });
+  });
+
+  it('warns of a stopped engine if the next source fails too', async () => {
+    installEngine('docker', `echo '${STOPPED}' >&2; exit 1`);
+    // The name is invalid, so no registry is contacted.
+    const { stderr } = await createFakeCluster().run('generate image A:b:c --image-src pull');
+    expect(stderr.match(/^warning: .*/gm)).toEqual([
+      `warning: image A:b:c: docker could not be asked for the image: ${STOPPED}`,
+    ]);
   });
 
   it.each<[string, Uint8Array]>([

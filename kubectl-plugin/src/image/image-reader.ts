@@ -14,9 +14,9 @@ import {
   openArchive,
   openArchiveStream,
 } from './archive.ts';
-import { hasEngineImage, saveEngineImage } from './engine.ts';
+import { type Engine, lookUpEngineImage, saveEngineImage } from './engine.ts';
 import { type Directory, walk } from './file-tree.ts';
-import type { ImageOptions } from './image-options.ts';
+import { type ImageOptions, NODE_PLATFORMS } from './image-options.ts';
 import { applyLayer, createEmptyTree, type Tree } from './layer.ts';
 import { type ImageVariant, selectVariants } from './manifest.ts';
 import { parseImageReference } from './reference.ts';
@@ -49,12 +49,15 @@ export interface Image {
 /** Reads images by name, one at a time. Every error is a PluginError that names the image. */
 export interface ImageReader {
   /**
-   * Reads an image for one platform, such as `linux/amd64`. It uses the first requested platform that the image
-   * supports.
+   * Reads an image for one platform. That is the platform of `--platform`, or else `podPlatform`, or else the first of
+   * the {@link NODE_PLATFORMS} that the image supports.
+   * @param podPlatform the platform that the image's pod asks for, such as `linux/arm64`
    */
-  read(name: string): Promise<Image>;
-  /** Reads an image for every requested platform that it supports, and returns one result for each platform. */
+  read(name: string, podPlatform?: string): Promise<Image>;
+  /** Reads an image for the platform of `--platform`, or else does the same as `readForAllNodes`. */
   readAll(name: string): Promise<readonly Image[]>;
+  /** Reads an image for each of the {@link NODE_PLATFORMS} that it supports, even with `--platform`. */
+  readForAllNodes(name: string): Promise<readonly Image[]>;
 }
 
 type UseImage = (variants: readonly ImageVariant[], reference: string | undefined) => Promise<Images>;
@@ -76,9 +79,25 @@ export async function withImageReader<Result>(
     const unused = new Set(archives.keys());
     const searched = new Set<string>();
     const unpack = createUnpacker(scratch);
-    const find = async (name: string, extent: 'first' | 'all'): Promise<Images> => {
+    const search: Search = {
+      options,
+      warn,
+      // An image can be read again for another platform, but an archive that is a pipe can be opened only once.
+      openFile: memoize(async (path: string) => await openArchive(path, scratch)),
+      openEngineImage: memoize((engine: Engine) =>
+        memoize(async (name: string) => await openArchiveStream(saveEngineImage(engine, name), scratch)),
+      ),
+    };
+    const find = async (
+      name: string,
+      platform: string | undefined,
+      extent: 'first' | 'all',
+    ): Promise<Images> => {
       const useImage: UseImage = async (variants, reference) => {
-        const [first, ...others] = selectVariants(variants, options.platforms);
+        const [first, ...others] = selectVariants(
+          variants,
+          platform === undefined ? NODE_PLATFORMS : [platform],
+        );
         const images: [Image, ...Image[]] = [await unpack(first, reference)];
         for (const variant of extent === 'all' ? others : []) images.push(await unpack(variant, reference));
         for (const { root } of images) screen?.keepWhole(Array.from(walk(root), ([path]) => path));
@@ -91,11 +110,15 @@ export async function withImageReader<Result>(
         return await useImage(await image.variants(), name);
       }
       searched.add(name);
-      return await findInSources(name, { options, scratch, warn }, useImage);
+      return await findInSources(name, search, useImage);
     };
+    const readerFor = memoize((platform: string | undefined) =>
+      memoize(async (name: string) => (await withName(name, find(name, platform, 'first')))[0]),
+    );
     const result = await use({
-      read: memoize(async (name: string) => (await withName(name, find(name, 'first')))[0]),
-      readAll: async (name) => await withName(name, find(name, 'all')),
+      read: async (name, podPlatform) => await readerFor(options.platform ?? podPlatform)(name),
+      readAll: async (name) => await withName(name, find(name, options.platform, 'all')),
+      readForAllNodes: memoize(async (name: string) => await withName(name, find(name, undefined, 'all'))),
     });
     for (const path of searched.size > 0 ? unused : [])
       warn(`no image was read from ${path}; to use it for an image of another name, pass IMAGE=${path}`);
@@ -143,30 +166,50 @@ function selectImage(images: readonly ArchivedImage[], reference = ''): Archived
   );
 }
 
+type OpenArchive = (name: string) => Promise<readonly ArchivedImage[]>;
+
 interface Search {
   readonly options: ImageOptions;
-  readonly scratch: ScratchFile;
   readonly warn: (message: string) => void;
+  readonly openFile: OpenArchive;
+  readonly openEngineImage: (engine: Engine) => OpenArchive;
 }
 
 async function findInSources(name: string, search: Search, use: UseImage): Promise<Images> {
-  const { options, scratch } = search;
-  for (const source of options.sources) {
-    if (source === 'registry') return await findInRegistry(name, search, use);
-    if (source === 'file' && (isArchivePath(name) || FILE_NAME.test(name))) {
-      const { variants, names } = selectImage(await openArchive(name, scratch));
+  const { sources } = search.options;
+  const unanswered: { engine: Engine; isInstalled: boolean; problem: string }[] = [];
+  for (const source of sources) {
+    if (source === 'registry') {
+      return await findInRegistry(name, search, use).catch((error: unknown) => {
+        // The image may exist only in an engine that is stopped. The registry's error alone would not reveal that.
+        for (const { isInstalled, problem } of unanswered)
+          if (isInstalled) search.warn(`image ${name}: ${problem}`);
+        throw error;
+      });
+    }
+    if (source === 'file') {
+      if (!isArchivePath(name) && !FILE_NAME.test(name)) continue;
+      const { variants, names } = selectImage(await search.openFile(name));
       const reference = names.find((each) => /[:/]/.test(each));
       return await use(await variants(), reference);
     }
-    if (source !== 'file' && hasEngineImage(source, name)) {
-      const { variants } = selectImage(await openArchiveStream(saveEngineImage(source, name), scratch), name);
+    const lookup = lookUpEngineImage(source, name);
+    if (lookup.outcome === 'found') {
+      const { variants } = selectImage(await search.openEngineImage(source)(name), name);
       return await use(await variants(), name);
     }
+    if ('problem' in lookup)
+      unanswered.push({ engine: source, isInstalled: lookup.outcome === 'failed', problem: lookup.problem });
   }
-  throw new PluginError(
-    `not found in the sources ${options.sources.join(', ')}`,
-    'check the name of the image, or choose other sources with --image-src',
-  );
+  const searched = sources.filter((source) => !unanswered.some(({ engine }) => engine === source));
+  const causes = unanswered.map(({ problem }) => problem);
+  if (searched.length > 0) causes.unshift(`not found in the sources ${searched.join(', ')}`);
+  const blamed = searched.length === 0 ? unanswered : unanswered.filter(({ isInstalled }) => isInstalled);
+  const remedy =
+    blamed.length === 0
+      ? 'check the name of the image'
+      : `make sure that ${blamed.map(({ engine }) => `"${engine} image ls"`).join(' or ')} works`;
+  throw new PluginError(causes.join('; '), `${remedy}, or choose other sources with --image-src`);
 }
 
 async function findInRegistry(name: string, { options, warn }: Search, use: UseImage): Promise<Images> {

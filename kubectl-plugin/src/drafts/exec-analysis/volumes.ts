@@ -59,13 +59,17 @@ export function findMount(mounts: readonly Mount[], path: string): Mount | undef
   return mounts.findLast((mount) => isAtOrBelow(path, mount.path));
 }
 
-export async function readVolumeImages(reader: ImageReader, source: ContainerSource): Promise<VolumeImages> {
+export async function readVolumeImages(
+  reader: ImageReader,
+  source: ContainerSource,
+  podPlatform: string | undefined,
+): Promise<VolumeImages> {
   const images = new Map<string, Image | PluginError>();
   for (const mount of listOf(source.container.volumeMounts)) {
     const reference = textOf(volumeOf(mount, source).image?.reference);
     if (reference === '') continue;
     try {
-      images.set(reference, await reader.read(reference));
+      images.set(reference, await reader.read(reference, podPlatform));
     } catch (error) {
       if (!(error instanceof PluginError)) throw error;
       images.set(reference, error);
