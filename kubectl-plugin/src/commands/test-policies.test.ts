@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
@@ -141,5 +141,38 @@ describe('test', () => {
     const { code, stdout } = await createFakeCluster().run(`test ${directory}/volume`);
     expect(stdout).toContain('4 passed, 0 failed.\n');
     expect(code).toBe(0);
+  });
+});
+
+describe('test with symbolic links', () => {
+  const failing = policyTest('linked', { execs: [{ container: 'app', path: '/bin/sh', expect: 'allow' }] });
+
+  it.each<[string, Readonly<Record<string, string>>, string]>([
+    ['a test', { 'linked.yaml': '../shared/failing.yaml' }, '1 passed, 1 failed.'],
+    ['a directory', { more: '../shared', again: '../shared' }, '1 passed, 1 failed.'],
+    [
+      'a test whose policy is beside its target',
+      { 'sub/linked.yaml': '../../shared/failing.yaml' },
+      'FAIL [^\n]*/bin/sh',
+    ],
+    [
+      'a missing file',
+      { 'lost.yaml': 'absent.yaml', lost: 'absent' },
+      'lost.yaml" cannot be read.*1 passed, 1 failed.',
+    ],
+    ['a directory that contains the link', { 'sub/up': '..', more: '../shared' }, '1 passed, 1 failed.'],
+  ])('follows a link to %s', async (_, links, expected) => {
+    const place = await mkdtemp(join(directory, 'links-'));
+    await writeFiles(place, {
+      'tests/policy.yaml': JSON.stringify(policy),
+      'tests/good.yaml': JSON.stringify(policyTest('good')),
+      'tests/sub/notes.txt': '',
+      'shared/policy.yaml': JSON.stringify(policy),
+      'shared/failing.yaml': JSON.stringify(failing),
+    });
+    for (const [link, target] of Object.entries(links)) await symlink(target, join(place, 'tests', link));
+    const { code, stdout } = await createFakeCluster().run(`test ${place}/tests`);
+    expect(stdout).toMatch(new RegExp(expected, 's'));
+    expect(code).toBe(3);
   });
 });

@@ -1,4 +1,5 @@
-import { readdir, stat, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { readdir, realpath, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import {
   parsePolicyTest,
@@ -87,23 +88,36 @@ export const testPolicies: RunCommand = async ({ terminal, now }, [operand = '']
   return failed > 0 ? EXIT_FINDING : EXIT_OK;
 };
 
-/**
- * Returns the sorted paths of the YAML files below a directory, without those that are symbolic links. If `path` is a
- * file, returns only that path.
- */
+/** Returns the sorted paths of the YAML files below a directory. If `path` is a file, returns only that path. */
 async function yamlFiles(path: string): Promise<readonly string[]> {
   try {
     if (!(await stat(path)).isDirectory()) return [path];
-    const entries = await readdir(path, { recursive: true, withFileTypes: true });
-    const files = entries
-      .filter((entry) => entry.isFile() && YAML.test(entry.name))
-      .map((entry) => join(entry.parentPath, entry.name))
-      .toSorted();
-    if (files.length <= MAX_FILES) return files;
+    const files = await findYamlFilesBelow(path);
+    if (files.length <= MAX_FILES) return files.toSorted();
   } catch (cause) {
-    throw unreadable(path, cause);
+    throw unreadable((cause as NodeJS.ErrnoException).path ?? path, cause);
   }
   throw new PluginError(`${quoteFile(path)} has more than ${MAX_FILES} YAML files`, 'pass a subdirectory');
+}
+
+/** Searches a directory recursively, and follows symbolic links. Each directory is read once, so links may form a loop. */
+async function findYamlFilesBelow(root: string): Promise<string[]> {
+  const files: string[] = [];
+  const directories = new Map([[await realpath(root), root]]);
+  for (const directory of directories.values()) {
+    for (const entry of await readdir(directory, { withFileTypes: true })) {
+      const path = join(directory, entry.name);
+      const target = entry.isSymbolicLink() ? await stat(path).catch(() => undefined) : entry;
+      if (target?.isDirectory() === true) {
+        const real = await realpath(path);
+        if (!directories.has(real)) directories.set(real, entry.isSymbolicLink() ? real : path);
+      } else if (YAML.test(entry.name) && (target === undefined || target.isFile())) {
+        // A broken link is listed too. It may have led to a test, so it must be reported as unreadable.
+        files.push(path);
+      }
+    }
+  }
+  return files;
 }
 
 /** Runs the tests of a file. Documents of other kinds are ignored. */
@@ -164,7 +178,7 @@ function notRun(error: unknown): PolicyTestCase {
  * policy is chosen only if the test's `policyName` matches it and matches no WorkloadPolicy.
  */
 async function policyOfTest(file: string, test: PolicyTest, output: Output): Promise<TestedPolicy> {
-  const path = resolve(dirname(file), test.policy);
+  const path = await findPolicyFile(file, test.policy);
   const manifests = (await readManifests([path])).filter(isMeantAsPolicy);
   const named = manifests.filter(({ name }) => name === test.policyName);
   const candidates = named.length > 0 ? named : manifests;
@@ -181,6 +195,17 @@ async function policyOfTest(file: string, test: PolicyTest, output: Output): Pro
     );
   }
   return { kind: 'namespaced', spec };
+}
+
+/**
+ * Resolves the path of a test's policy, which is relative to the test's file. If that file is a symbolic link and the
+ * policy is not found from there, the path is taken as relative to the link's target.
+ */
+async function findPolicyFile(testFile: string, policy: string): Promise<string> {
+  const named = resolve(dirname(testFile), policy);
+  if (existsSync(named)) return named;
+  const ofTarget = resolve(dirname(await realpath(testFile).catch(() => testFile)), policy);
+  return existsSync(ofTarget) ? ofTarget : named;
 }
 
 function choosePolicy<Policy extends { readonly metadata: { readonly name: string } }>(
