@@ -49,19 +49,34 @@ export function predictOutput(
 }
 
 /**
- * Predicts which files `find ARGS` lists below its first starting directory. Only a plain `-name` test is applied, so
+ * Predicts which files `find ARGS` lists below its starting points. Only a plain `-name` test is applied, so
  * the result may have too many files. Directories are never listed, and files that cannot be predicted are represented
  * by {@link UNKNOWN}.
  */
 export function predictFind(scope: Scope, args: readonly string[]): readonly string[] {
-  const directory = args.find((word) => !/^-[HLP]$/.test(word)) ?? '.';
   const isPlain = args.includes('-name') && !args.some((word) => ['!', '-not', '-o', '-or'].includes(word));
   const pattern = (isPlain ? args[args.indexOf('-name') + 1] : undefined) ?? '*';
+  return startingPointsOf(args).flatMap((start) => listFiles(scope, start, pattern));
+}
+
+/** Returns the paths between the options of `find` and its expression. Without any, `find` searches `.`. */
+function startingPointsOf(args: readonly string[]): readonly string[] {
+  const starts: string[] = [];
+  for (const word of args) {
+    if (starts.length === 0 && /^-(?:[HLP-]|O\d)$/.test(word)) continue;
+    if (/^(?:-|[(!]$)/.test(word)) break;
+    starts.push(word);
+  }
+  return starts.length === 0 ? ['.'] : starts;
+}
+
+function listFiles(scope: Scope, start: string, pattern: string): readonly string[] {
   // Do not list files if the search starts at the root directory. That usually comes from an unset variable, as in
   // `find "$DIR/"`, and the result would be every file of the image.
-  const places = directory === '' ? [] : locate(scope, directory).filter(({ path }) => path !== '/');
+  const places = start === '' ? [] : locate(scope, start).filter(({ path }) => path !== '/');
   if (places.length === 0) return [UNKNOWN];
   return places.flatMap(({ path, node }) => {
+    if (node?.kind === 'file') return isMatch(pattern, basename(start)) ? [path] : [];
     if (node?.kind !== 'directory') return [];
     if (node.isUnknown) return [UNKNOWN];
     return Array.from(walk(node, path), ([file]) => file).filter((file) => isMatch(pattern, basename(file)));

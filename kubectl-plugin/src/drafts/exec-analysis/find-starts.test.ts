@@ -39,6 +39,10 @@ describe('shell scripts', () => {
     ['for f in /hooks/*; do "$f"; done', '/hooks/1.sh? b?'],
     ['find /hooks/ -type f | sort -V | while read -r f; do "$f"; done', '/hooks/1.sh? b? find sort'],
     ['find /hooks -exec c {} + | xargs -n 1 a', 'a? c? find xargs'],
+    ['find -L /opt/v1 /hooks -name "*.sh" -exec {} \\;', '/hooks/1.sh? b? find'],
+    ['for f in $(find /hooks /opt/v1 -type f); do "$f"; done', '/hooks/1.sh? /opt/v1/tool? b? find'],
+    ['find /hooks/1.sh /opt/v1/tool -name tool -exec {} \\;', '/opt/v1/tool? find'],
+    ['cd /opt/v1 && find -type f -exec {} \\;', '/opt/v1/tool? find'],
     ['run-parts /hooks', '/hooks/1.sh? b? run-parts'],
     ['trap \'b; exit\' TERM; eval "c $(a)"', 'a b? c'],
     ['su me -c "b | c"', 'b c dash su'],
@@ -51,6 +55,7 @@ describe('shell scripts', () => {
     ['"$(a)"', '/opt/start:2: this command starts a program whose name is known only at run time'],
     ['exec "$FROM_A_SECRET"', 'known only at run time'],
     ['find "$UNSET/" | while read f; do $f; done', 'known only at run time'],
+    ['find /hooks "$FROM_A_SECRET" | while read f; do $f; done', 'known only at run time'],
     ['\nabsent', '/opt/start:3: "absent" is not an executable of the image'],
     [
       'a | sh',
