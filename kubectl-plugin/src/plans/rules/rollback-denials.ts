@@ -2,7 +2,7 @@
 // release. If the earlier release supports rules that can replace the lost ones, the warning suggests those rules.
 import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { type EffectiveRules, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { shellAccessOf } from '@runtime-enforcer/api/policy/shell-access';
+import { allowsUsualShell } from '@runtime-enforcer/api/policy/shell-access';
 import { withExecutables } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import {
@@ -103,7 +103,7 @@ function findLostRights({ before, after }: Outlook): Settings {
     if (missing[name] === (effect === 'permits' ? on : off) && !isRestored) lost[name] = missing[name];
   }
   const hasSubstitute = (entry: string) => hasSettings(after.executables, toCommands([entry]));
-  const texts = shellAccessOf([after]) === 'allowed' ? [] : entries.filter((each) => !hasSubstitute(each));
+  const texts = allowsUsualShell(after) ? [] : entries.filter((each) => !hasSubstitute(each));
   if (texts.length > 0) lost['allowedShellCommands'] = texts;
   return lost;
 }
@@ -174,7 +174,7 @@ function findShellSubstitute(
   const { executables } = withExecutables(after.executables && { executables: after.executables }, {
     shells: 'Allow',
   });
-  return { settings: shellAccessOf([{ ...after, executables }]) === 'allowed' ? { shells: 'Allow' } : {} };
+  return { settings: allowsUsualShell({ ...after, executables }) ? { shells: 'Allow' } : {} };
 }
 
 /** Returns whether a release knows `name`, either as a setting under `executables` or as a field of an exception. */

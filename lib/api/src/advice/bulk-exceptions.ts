@@ -6,7 +6,7 @@ import { AFTER_ALL_ENDS, rulesForRecord, withSettings } from '../policy/effectiv
 import { isInScope, narrowestScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
 import { recordsOf } from '../policy/links.ts';
 import { isAllowedBy, mayBeDropped } from '../policy/recorded-exec.ts';
-import { hasOpenCommand, shellAccessOf } from '../policy/shell-access.ts';
+import { allowsUsualShell, hasOpenCommand } from '../policy/shell-access.ts';
 import { isPerRunKind } from '../resources/pod-workload.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import { findLimitError } from '../resources/rule-limits.ts';
@@ -250,9 +250,9 @@ function findJointProblem({ policy, exec, scope }: Advice, settings: Settings): 
   const before = { ...rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), mode: 'protect' } as const;
   const after = withSettings(before, settings);
   // The new rules can let the application run arbitrary shell commands only if one of them accepts any command. Test
-  // for such a rule first, because `shellAccessOf` checks every known shell and is much slower.
+  // for such a rule first, because `allowsUsualShell` checks every known shell and is much slower.
   if (after.executables === undefined || !hasOpenCommand(after.executables)) return undefined;
-  if (shellAccessOf([after]) === 'allowed' && shellAccessOf([before]) !== 'allowed') return 'opensShell';
+  if (allowsUsualShell(after) && !allowsUsualShell(before)) return 'opensShell';
   return undefined;
 }
 
