@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { API_VERSION } from '../resources/api-names.ts';
-import { reviewProposal } from './proposal-review.ts';
+import { findSessionPaths, reviewProposal } from './proposal-review.ts';
 import { parseWorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 
 const observation = (path: string, more: object = {}) => ({
@@ -83,5 +83,31 @@ describe('reviewProposal', () => {
     const at = { lastTransitionTime: '2026-01-01T00:00:00Z' };
     expect(review(['/a'], [], [{ ...full, ...at }]).full).toBe(true);
     expect(review(['/a'], [], [{ ...full, ...at, status: 'False' }]).full).toBe(false);
+  });
+});
+
+describe('findSessionPaths', () => {
+  const CHECK = '/usr/bin/curl';
+  const calledByScript = { origins: ['exec'], callers: [{ caller: '/usr/bin/dash', outside: true }] };
+
+  it.each<[string, readonly string[], readonly string[], readonly string[]]>([
+    ['has no probe', ['app'], [], [CHECK]],
+    ['is a sidecar that the template lacks', ['main'], ['/ready.sh'], []],
+    ['is such a sidecar, and no agent has reported its probe', ['main'], [], []],
+    ['has a probe that the template lacks', ['app'], ['/ready.sh'], []],
+  ])('if the container %s', (_, inTemplate, probes, expected) => {
+    const parsed = parseWorkloadPolicyProposal({
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicyProposal',
+      metadata: { name: 'deploy-web' },
+      spec: { rulesByContainer: { app: { executables: { allowed: [CHECK] } } } },
+      status: {
+        observations: [observation(CHECK, calledByScript)],
+        hookCommands: [{ containerName: 'app', commands: probes.map((command) => ({ command })) }],
+      },
+    });
+    if (!parsed.ok) expect.fail(JSON.stringify(parsed.errors));
+    const podSpec = { containers: inTemplate.map((name) => ({ name })) };
+    expect(findSessionPaths(parsed.value, podSpec).get('app') ?? []).toEqual(expected);
   });
 });

@@ -3,7 +3,8 @@ import type { ExecutablePath } from '../paths/executable-path.ts';
 import { FULL_CONDITION, listedPaths, observationsOfRules, type LearnedPath } from './learned-paths.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import { isWorldWritable } from '../paths/world-writable.ts';
-import { handlersOf, observationsOf, withoutPersonalCalls } from './call-graph.ts';
+import { findUndeclaredPrograms, handlersOf, observationsOf, withoutPersonalCalls } from './call-graph.ts';
+import { containersOf } from './hook-command.ts';
 import type { Writable } from '../base/writable.ts';
 
 /**
@@ -78,17 +79,20 @@ export function reviewProposal(
 
 /**
  * Returns, for each container, the allowed paths that seem to have been started only through `kubectl exec`. A path is
- * left out if a probe or a hook in `podSpec` may have started it.
+ * left out if a probe or a hook in `podSpec` may have started it, or if `podSpec` does not show all the probes and
+ * hooks of its container.
  */
 export function findSessionPaths(
   proposal: WorkloadPolicyProposal,
   podSpec: unknown,
 ): Map<string, ExecutablePath[]> {
   const found = new Map<string, ExecutablePath[]>();
-  // Only the pod spec shows which probes a container has. If the spec is unknown, any exec that looks like `kubectl
-  // exec` may have been a probe, so no path is returned.
-  const paths = podSpec === undefined ? [] : reviewProposal(proposal).paths;
+  const declared = containersOf(podSpec);
+  const { paths } = reviewProposal(proposal);
   for (const [container, own] of Map.groupBy(paths, ({ containerName }) => containerName)) {
+    // Only the pod spec shows which probes a container has. The spec may be unknown, or lack a sidecar or a probe that a
+    // webhook adds to the pods. Any exec that looks like `kubectl exec` may then have come from a probe.
+    if (!declared.has(container) || findUndeclaredPrograms(proposal, container, podSpec).length > 0) continue;
     const handlers = handlersOf(proposal, container, podSpec);
     const calls = observationsOf(proposal, container).flatMap(({ executablePath: path, callers = [] }) =>
       callers.map((each) => ({ ...each, path })),
