@@ -54,6 +54,8 @@ describe('a credential by its place', () => {
     "printf '%s' '«a b»' | helm registry login --password-stdin h; gh auth login --with-token <<< «a»",
     'echo -n «a» | base64 -d | gpg --passphrase-fd 0; echo «b» | vault login -',
     'tool --token «-secret» shown',
+    'tool password:«hunter22» DB_PASSWD:«swordfish» --pass:«1234» shown',
+    `tool token:«hunter22» api_key:«${TOKEN}» --opt=client-secret:«3f2b8c1e-9d4a» shown`,
     'PGPASSWORD=«x» pg_dump -h db shop | gzip > /tmp/a.gz',
     `env MYSQL_PWD='«a b;c»' AWS_SECRET_ACCESS_KEY=«/Ab+c» SECRET_KEY_BASE="«a»" DB_PASSWORD_2=«b» tool`,
     'export STRIPE_KEY=«sk»; tool',
@@ -82,6 +84,8 @@ describe('a credential by its place', () => {
     'TOKEN_SERVICE_HOST=a SECRET_NAME=b PASSWORD_MIN_LENGTH=12 WEBHOOK_URL=http://h/api/v2/alerts tool --hook a1b2',
     'AWS_ACCESS_KEY_ID=a DB_PASS_FILE=b tool ftp://k8s-backup-operator@h ftp://s3backup-production@h',
     'sudo -u mysql mkdir -pv a; sudo ldapsearch -H mysql -pa; aws configure set region eu; grep token a',
+    'tool auth:8080 token:8443/a token:latest secret:v1.2-alpine shop-auth:3f2b8c1 me@token:a1 registry/password:a1',
+    'tool auth:clear-resets secret:rotate_all arn:aws:secretsmanager:eu:1:secret:db-Ab12 Password::Check secret:/data',
     'echo a; echo b || docker login --password-stdin < c',
     'PGPASSWORD=$PW tool --token "${TOKEN}" --password= --secret "$(cat /run/a)"',
   ])('is not found in %s', (example) => expectHidden(example));

@@ -43,6 +43,11 @@ const QUOTED_VALUE = /^(?:"(?:[^"\\]|\\.)*|'(?:[^'\\]|\\.)*)/s;
 const NEXT_FIELD = /[&; ][a-zA-Z_]{2,}=/;
 const FIELD_NAME = /^[a-zA-Z][a-z_]+$/;
 const HEADER_NAME = /^(?:-H)?(?:x-|(?:proxy-)?authorization$|cookie$|private-token$)/i;
+const PASSWORD_NAME = /(?:pass(?:word|wd|phrase)?|pwd)$/i;
+const TOKEN_NAME = /(?:secret|token|key)$/i;
+/** Matches a port, a version, or lowercase words such as `latest` and `rotate-all`. */
+const PORT_TAG_OR_TASK =
+  /^(?:v?\d{1,5}(?:\.\d+)*(?:-[a-z][\w.]*)?|[a-z]+(?:[_:-][a-z]+)*)(?:$|[\s/@,;:'"([])/;
 /**
  * A quick test before the slower `PATTERN_PLACES`. Each `pattern` there needs an `@` or a quote, so a word without
  * these characters is skipped.
@@ -187,12 +192,15 @@ function isInQuery({ before }: NameInWord): boolean {
 }
 
 /**
- * Whether a name and a colon are taken for a host or an image, such as `auth:8080` or `registry/token:latest`. That is
- * assumed for every `NAME:VALUE` without a blank, even `password:VALUE`, unless the name is that of a known header or
- * follows `{` or `,`.
+ * Whether a `NAME:VALUE` without a blank is taken for something other than a credential: a host (`auth:8080`), an image
+ * (`registry/token:latest`), a task (`secret:rotate`), or a part of an ARN. It never is if the name is that of a known
+ * header, or follows `{` or `,`.
  */
-function isHostOrImage({ before, name, separator }: NameInWord): boolean {
-  return separator === ':' && !HEADER_NAME.test(name) && before !== '{' && before !== ',';
+function isHostOrImage({ before, name, separator, rest }: NameInWord): boolean {
+  if (separator !== ':' || HEADER_NAME.test(name) || before === '{' || before === ',') return false;
+  if (/[/@:]/.test(before) || rest.startsWith(':')) return true;
+  if (PASSWORD_NAME.test(name)) return false;
+  return !TOKEN_NAME.test(name) || rest.startsWith('/') || PORT_TAG_OR_TASK.test(rest);
 }
 
 function upTo(delimiter: RegExp, text: string, start = 0): Span {
