@@ -2,7 +2,14 @@
 import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
-import { type Settings, findMissing, hasNoSettings } from '../../resources/rule-settings.ts';
+import {
+  type Settings,
+  findMissing,
+  hasNoSettings,
+  SWITCH_NAMES,
+  type SwitchName,
+  withoutServerDefault,
+} from '../../resources/rule-settings.ts';
 import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
 import { isRestricted, rulesOf } from '../binding.ts';
 import { containsScope, isTemporaryMonitor, settingsIn } from './exception-edits.ts';
@@ -32,22 +39,54 @@ export function isEndAnnounced(
 /**
  * Estimates whether any container's rules or mode change when the exception ends. Nothing is assumed to change if the
  * policy's own rules, or exceptions that last longer, already contain the same rules and mode for every container that
- * this exception covers.
+ * this exception covers, and if this exception does not override an exception that lasts longer.
  */
 export function changesRulesAtEnd(exception: PolicyException, spec: ExceptedPolicySpec): boolean {
-  const outlasting = (spec.exceptions ?? []).filter(
-    (other) => endMsOf(other) > endMsOf(exception) && containsScope(other, exception),
-  );
+  const outlasting = inOrderOfEffect(spec).filter((other) => endMsOf(other) > endMsOf(exception));
+  if (overridesAny(exception, outlasting)) return true;
+  const covering = outlasting.filter((other) => containsScope(other, exception));
   for (const written of writtenRulesFor(exception, spec)) {
     let { mode } = written;
     let missing = findMissing(written.executables, settingsIn(exception));
-    for (const other of outlasting) {
+    for (const other of covering) {
       mode = other.mode ?? mode;
       missing = findMissing(other.executables, missing);
     }
     if (!hasNoSettings(missing) || (exception.mode ?? mode) !== mode) return true;
   }
   return false;
+}
+
+/**
+ * Whether one of `others` gives the mode, or a field such as `drift`, another value than `exception` does in a container
+ * that both cover. That value does not count if a later one of `others` restores the value of `exception` everywhere.
+ */
+function overridesAny(exception: PolicyException, others: readonly PolicyException[]): boolean {
+  const overlapping = others.filter((other) => containsScope(other, { ...other, ...exception }));
+  const valueIn = ({ mode, executables }: PolicyException, name: 'mode' | SwitchName) =>
+    name === 'mode' ? mode : withoutServerDefault(executables)[name];
+  return (['mode', ...SWITCH_NAMES] as const).some((name) => {
+    const own = valueIn(exception, name);
+    if (own === undefined) return false;
+    const decisive = overlapping.findLast((other) => {
+      const value = valueIn(other, name);
+      return value === own ? containsScope(other, exception) : value !== undefined;
+    });
+    return decisive !== undefined && valueIn(decisive, name) !== own;
+  });
+}
+
+/**
+ * Returns the exceptions in the order in which they apply. A cluster policy merges its lasting exceptions for whole
+ * namespaces, and then those for container names, into its copy before the other exceptions apply (see `toPolicyCopy`).
+ */
+function inOrderOfEffect(spec: ExceptedPolicySpec): readonly PolicyException[] {
+  if ('rulesByContainer' in spec) return spec.exceptions ?? [];
+  const rankOf = ({ workload, image, until, container }: PolicyException): number => {
+    if ((workload ?? image ?? until) !== undefined) return 2;
+    return container === undefined ? 0 : 1;
+  };
+  return spec.exceptions.toSorted((one, other) => rankOf(one) - rankOf(other));
 }
 
 function endMsOf({ until }: PolicyException): number {
