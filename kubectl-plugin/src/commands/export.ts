@@ -32,6 +32,7 @@ import {
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { counted, named } from '../output/named.ts';
 import { preparePromotion, type Promotion } from '../plans/proposals/promotion.ts';
+import { findUnusualPaths } from '../views/proposals/unusual-paths.ts';
 import { describeCommit } from '../views/workloads/binding-step.ts';
 import { readPromotion } from './promote.ts';
 
@@ -180,7 +181,10 @@ function isNamed({ metadata }: KubeObject, name: string): boolean {
   );
 }
 
-/** Returns the policy that promoting the proposal would create. Throws a PluginError if the promotion would fail. */
+/**
+ * Returns the policy that promoting the proposal would create, and prints the warnings about that policy. Throws a
+ * PluginError if the promotion would fail.
+ */
 async function toPolicy(
   connection: Connection,
   terminal: Terminal,
@@ -189,9 +193,10 @@ async function toPolicy(
   existing: ReadonlySet<string>,
 ): Promise<KubeObject> {
   const { name, namespace = '' } = object.metadata;
+  let proposal = proposalOf(object);
   let policy: WorkloadPolicy;
   if (promotion === undefined) {
-    policy = validValue(promote(proposalOf(object), 'monitor'), (problems) => new PluginError(problems));
+    policy = validValue(promote(proposal, 'monitor'), (problems) => new PluginError(problems));
   } else {
     const mode = promotion.mode ?? 'monitor';
     const prepared = await preparePromotion({ ...connection, namespace }, object, {
@@ -200,12 +205,19 @@ async function toPolicy(
       mode,
     });
     for (const note of prepared.notes) writeNote(terminal, note);
+    proposal = prepared.strengthened;
     policy = prepared.policy;
     if (prepared.tool !== undefined) terminal.note(`${describeCommit(prepared.tool, policy.metadata.name)}.`);
   }
   const promoted = workloadPolicyObject(policy) as KubeObject;
   if (existing.has(objectKey(promoted)))
     throw new PluginError('a policy with the same name already exists', 'choose another name with --name');
+  for (const [container, paths] of findUnusualPaths(proposal))
+    terminal.note(
+      escapeUnprintable(
+        `warning: ${titleOf(promoted)}: container ${container} may start ${paths.join(', ')}. Before you commit the exported policy, remove the paths that the container does not need`,
+      ),
+    );
   return promoted;
 }
 

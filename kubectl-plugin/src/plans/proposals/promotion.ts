@@ -10,15 +10,13 @@ import {
   shortName,
   strengthenProposal,
 } from '@runtime-enforcer/api/learning/promotion';
-import { type ReviewedPath, reviewProposal } from '@runtime-enforcer/api/learning/proposal-review';
+import { reviewProposal } from '@runtime-enforcer/api/learning/proposal-review';
 import {
-  CONCERN_MESSAGES,
   describeGaps,
   ruleWarnings,
   suggestionNotes,
   volumeGaps,
 } from '@runtime-enforcer/api/learning/proposal-messages';
-import type { DangerClass } from '@runtime-enforcer/api/policy/dangerous-executables';
 import {
   POLICY_LABEL,
   POLICY_NAME_ANNOTATION,
@@ -54,6 +52,7 @@ import { counted, named } from '../../output/named.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { findBindingStep, OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
 import { type Amendments, coverageNotes, hasVaried } from '../../views/proposals/proposal-findings.ts';
+import { findUnusualPaths } from '../../views/proposals/unusual-paths.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import type { Note } from '../../base/terminal.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
@@ -63,11 +62,6 @@ import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
  * unchanged error for this long, to give the controller time to try again.
  */
 const RETRY_MS = 2_000;
-/**
- * The kinds of risky programs that `promote` points out in the new policy. Shells, interpreters and the other kinds are
- * left out, because entrypoints commonly need them.
- */
-const UNUSUAL_DANGERS: ReadonlySet<DangerClass> = new Set(['transfer', 'packageManager', 'compiler']);
 
 export interface Promotion {
   /** The name of the proposal. */
@@ -247,36 +241,15 @@ function describeReview(proposal: WorkloadPolicyProposal): readonly string[] {
   ];
 }
 
-/**
- * Points out the paths in the new policy that the workload may not need, or that help an attacker, such as a package
- * manager. Returns one line for each container with such paths, with the command that removes a path.
- */
+/** Returns one line for each container of the new policy that has unusual paths, with the command that removes a path. */
 function describeUnusualPaths(
   proposal: WorkloadPolicyProposal,
   { metadata }: WorkloadPolicy,
 ): readonly Line[] {
-  const reasonOf = ({ concerns, danger }: ReviewedPath): string | undefined => {
-    if (concerns.includes('writable')) return CONCERN_MESSAGES.writable;
-    if (concerns.includes('interactive')) return CONCERN_MESSAGES.interactive;
-    return danger !== undefined && UNUSUAL_DANGERS.has(danger.class) ? CONCERN_MESSAGES.dangerous : undefined;
-  };
-  const lines: Line[] = [];
-  const { paths } = reviewProposal(proposal);
-  for (const [container, { executables }] of proposal.spec.rulesByContainer) {
-    const unusual = paths
-      .filter((path) => path.containerName === container && executables.allowed.includes(path.executablePath))
-      .flatMap((path) => {
-        const reason = reasonOf(path);
-        return reason === undefined ? [] : `${path.executablePath} (${reason})`;
-      });
-    if (unusual.length === 0) continue;
-    const command = `${pluginPrefix()} policy set ${metadata.name} ${shellWord(container)} allowed-=PATH -n ${metadata.namespace}`;
-    lines.push({
-      text: `Container ${container} may start ${unusual.join(', ')}. To remove a path that the container does not need:`,
-      command,
-    });
-  }
-  return lines;
+  return Array.from(findUnusualPaths(proposal), ([container, paths]) => ({
+    text: `Container ${container} may start ${paths.join(', ')}. To remove a path that the container does not need:`,
+    command: `${pluginPrefix()} policy set ${metadata.name} ${shellWord(container)} allowed-=PATH -n ${metadata.namespace}`,
+  }));
 }
 
 /**
