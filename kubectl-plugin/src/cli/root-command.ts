@@ -48,7 +48,7 @@ export const ROOT: CommandSpec = {
       name: 'violations',
       summary: 'List the execs that policies reported or denied',
       details:
-        'A violation stays in the list until you allow its program with "policy allow", or acknowledge it with "policy ack".\n\nThe origin of a violation shows how its program was started, and --origin filters by it. The origin "entrypoint" means that the entrypoint of the container, or a process below it, started the program. The origin "exec" means that kubectl exec, a probe or a hook did. The origin "snapshot" means that the agent found the program already running. To find the violations of probes, use --origin exec, because --origin probe matches nothing.',
+        'A violation stays in the list until you allow its program with "policy allow", or acknowledge it with "policy ack".\n\nOn a terminal, the violations of a shell command that differ only in their values share one row, which shows the newest of them. With -o wide, and in a pipe, each has its own row.\n\nThe origin of a violation shows how its program was started, and --origin filters by it. The origin "entrypoint" means that the entrypoint of the container, or a process below it, started the program. The origin "exec" means that kubectl exec, a probe or a hook did. The origin "snapshot" means that the agent found the program already running. To find the violations of probes, use --origin exec, because --origin probe matches nothing.',
       operands: [{ name: 'POLICY', optional: true, completes: 'policies' }],
       options: [
         { flags: '-w, --watch', help: 'after the list, keep printing new violations' },
@@ -171,7 +171,7 @@ export const ROOT: CommandSpec = {
       name: 'test',
       summary: 'Run policy tests without a cluster',
       details:
-        'The command runs every PolicyTest in DIRECTORY. A PolicyTest is a YAML document that names a policy file, and lists execs that the policy should allow or deny. The exit code is 3 if a test fails.',
+        'The command runs every PolicyTest in DIRECTORY and its subdirectories, and follows symbolic links. A PolicyTest is a YAML document that names a policy file, and lists execs that the policy should allow or deny. The exit code is 3 if a test fails.',
       operands: [{ name: 'DIRECTORY', completes: 'files' }],
       options: [
         outputOption('text', 'junit'),

@@ -19,6 +19,7 @@ import { isDataFormat, parseOutputFormat, printData, printRows } from '../output
 import { formatTable } from '../output/table.ts';
 import { ACTION_NAMES } from '../output/words.ts';
 import { findAgents, parsePolicies } from '../views/pods/protection-facts.ts';
+import { joinShellCommands } from '../views/violations/command-rows.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 import { readViolationFilter, type ViolationFilter } from '../views/violations/violation-filter.ts';
 import { describeNextSteps } from '../views/advice/violation-list-steps.ts';
@@ -79,8 +80,15 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   const merged = mergeAcrossPolicies(rows);
   const headers = !options.flag('no-headers');
   if (merged.length > 0 && !wanted.acknowledged && headers) terminal.note(describeActions(merged));
+  const isWide = format.kind === 'table' && format.wide;
+  const isForReader = terminal.screen?.widths.stdout !== undefined && headers && !isWide;
+  const shown = isForReader ? joinShellCommands(merged) : merged;
+  if (shown.length < merged.length)
+    terminal.note(
+      'The values of one shell command share a row. To list every value with its ID, add -o wide.',
+    );
   printRows(terminal, format, {
-    rows: merged,
+    rows: shown,
     columns: violationColumns(now(), rows, {
       places: true,
       namespaces: everywhere,
@@ -92,7 +100,6 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   if (!wanted.acknowledged) {
     const policies = [...parsePolicies([...objects, ...(neighbours ?? [])]).values()];
     const listing = { policies, rows, others, isOfWorkload: options.text('workload') !== undefined };
-    const isWide = format.kind === 'table' && format.wide;
     const countLines = isWide ? undefined : createLineCounter(terminal);
     for (const line of await describeNextSteps(connection.client, listing, countLines))
       terminal.note(escapeLine(line));

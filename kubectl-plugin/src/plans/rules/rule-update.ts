@@ -175,7 +175,11 @@ export async function planRuleUpdate(
   const what = `executables for ${handle.title}${handle === target ? '' : how}`;
   const entries = describeEntries(stored, effect.flattened, edit);
   const done = [`Successfully updated ${what}.`];
-  if (request.listsEntries === true) done.push(...entries.added);
+  if (
+    request.listsEntries === true ||
+    request.changes.some((each) => isGrant(each, update) && hasCommands(each))
+  )
+    done.push(...entries.added);
   done.push(...withdrawn.map((each) => `Withdrew ${each}.`));
   const would = [
     `Would ${update.verb} ${what}.`,
@@ -268,6 +272,14 @@ async function warnOfRecords(
     ? listCopyChanges(managed, clusterPolicyOf(edited))
     : [[source.policy, spec] as const];
   return [...describeLost(findEvidence(lost, spec)), ...warnOfDeniedCommands(changes)];
+}
+
+/**
+ * Whether a change is about a command. The report repeats an added command, because the user's own shell may have
+ * changed its quotes or expanded a variable in it.
+ */
+function hasCommands({ settings }: RuleChange): boolean {
+  return (settings.allowedShellCommands ?? settings.allowedCommands) !== undefined;
 }
 
 function isGrant({ verb }: RuleChange, { withdraws }: RuleUpdate): boolean {
@@ -457,8 +469,8 @@ function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: rea
 
 /**
  * Returns the lines that report how each container's rules change. `added` lists what was added, and a real run prints
- * it if the plugin chose the paths (`listsEntries`). A dry run prints `result`, which lists each change. For a change
- * of the policy's own rules, `result` also shows the resulting rules.
+ * it if the plugin chose the paths (`listsEntries`), or if a command was added. A dry run prints `result`, which lists
+ * each change. For a change of the policy's own rules, `result` also shows the resulting rules.
  */
 function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, excepted }: RuleEdit) {
   const rules = allRules(after.spec);
@@ -474,7 +486,10 @@ function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, exc
   const ofExceptions = excepted.map(
     ({ container, settings }) => `${container}: add ${formatEntries(settings)}`,
   );
-  return { added: listAdded([...plain, ...excepted]), result: [...ofRules, ...new Set(ofExceptions)] };
+  return {
+    added: listAdded([...plain, ...excepted].filter(({ verb }) => verb === 'allow')),
+    result: [...ofRules, ...new Set(ofExceptions)],
+  };
 }
 
 /** Returns the paths and settings that really change, grouped by container and then by "add", "remove" or "set". */

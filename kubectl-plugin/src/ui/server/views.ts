@@ -253,7 +253,12 @@ function toOverview(models: readonly NamespaceModel[], route: Route) {
             judged.map(({ verdict }) => verdict),
             READINESS_VALUES,
           ),
-    waiting: judged.filter(({ isWaiting }) => isWaiting).length,
+    /**
+     * The number of workloads that stay in monitor mode until they are ready. A workload that another policy protects
+     * in the meantime is left out, because the headline counts that workload as protected.
+     */
+    waiting: rows.filter(({ readiness, state }) => readiness?.isWaiting === true && state !== 'protected')
+      .length,
     absentWaiting: toPaged(
       models.flatMap((model) => model.absentWaiting),
       0,

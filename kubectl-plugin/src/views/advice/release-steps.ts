@@ -1,5 +1,6 @@
 // Suggests the steps for a new version of a workload whose shell commands are denied: switch the workload to monitor
 // mode for a limited time, record its shell commands, allow them, and return to protect mode.
+import { isDeepStrictEqual } from 'node:util';
 import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import {
   beganWithRelease,
@@ -10,13 +11,14 @@ import {
 } from '@runtime-enforcer/api/advice/unprepared-release';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { ownerOf } from '../../base/kube-types.ts';
+import { labelsOf, ownerOf, textsOf } from '../../base/kube-types.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 import { ignoreForbidden, listObjects, PODS } from '../../cluster/objects.ts';
 import {
@@ -100,23 +102,49 @@ type NamespaceHistory = (workload: WorkloadReference) => WorkloadHistory;
 async function readHistory(client: ApiClient, namespace: string): Promise<NamespaceHistory> {
   const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
   const podsMs = new Map(pods?.map((pod) => [pod.metadata.name, createdMsOf(pod)]));
-  const revisions: { readonly key: string; readonly createdMs: number }[] = [];
+  const revisions: { readonly key: string; readonly createdMs: number; readonly isBinding: boolean }[] = [];
   for (const resource of pods === undefined ? [] : [...WORKLOADS, CONTROLLER_REVISIONS]) {
     const isRevision = resource.kind === 'ReplicaSet' || resource === CONTROLLER_REVISIONS;
     const objects = (await listObjects(client, resource, namespace).catch(ignoreForbidden)) ?? [];
     const firstRuns = new Set(resource.kind === 'Job' ? findRunsWithNewImage(objects) : []);
+    const bindings = new Set(isRevision ? findBindingRevisions(objects) : []);
     for (const object of objects) {
       const owner = isRevision || firstRuns.has(object) ? ownerOf(object) : '';
       revisions.push({
         key: owner || `${resource.kind}/${object.metadata.name}`,
         createdMs: createdMsOf(object),
+        isBinding: bindings.has(object),
       });
     }
   }
-  return ({ kind, name }) => ({
-    revisionsMs: revisions.filter(({ key }) => key === `${kind}/${name}`).map(({ createdMs }) => createdMs),
-    podsMs,
-  });
+  return ({ kind, name }) => {
+    const own = revisions.filter(({ key }) => key === `${kind}/${name}`);
+    return {
+      revisionsMs: own.filter(({ isBinding }) => !isBinding).map(({ createdMs }) => createdMs),
+      bindingsMs: own.filter(({ isBinding }) => isBinding).map(({ createdMs }) => createdMs),
+      podsMs,
+    };
+  };
+}
+
+/**
+ * Returns the ReplicaSets or ControllerRevisions whose pod template differs from that of their owner's previous
+ * revision only in the policy label.
+ */
+function findBindingRevisions(revisions: readonly KubeObject[]): KubeObject[] {
+  const found: KubeObject[] = [];
+  const previousByOwner = new Map<string, object>();
+  for (const revision of revisions.toSorted((one, other) => createdMsOf(one) - createdMsOf(other))) {
+    const path = 'data' in revision ? ['data', ...POD_TEMPLATE] : POD_TEMPLATE;
+    const template = templateOf(revision, { template: path });
+    const labels = new Map(labelsOf(template));
+    // Kubernetes gives each ReplicaSet of a Deployment another value of `pod-template-hash`.
+    for (const label of [POLICY_LABEL, 'pod-template-hash']) labels.delete(label);
+    const version = { labels, annotations: textsOf(template.metadata?.annotations), spec: template.spec };
+    if (isDeepStrictEqual(previousByOwner.get(ownerOf(revision)), version)) found.push(revision);
+    previousByOwner.set(ownerOf(revision), version);
+  }
+  return found;
 }
 
 /**

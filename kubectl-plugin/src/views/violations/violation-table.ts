@@ -1,6 +1,6 @@
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { nameFileFacts } from '@runtime-enforcer/api/resources/file-state';
-import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
+import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   type PolicyViolation,
@@ -18,6 +18,16 @@ export interface ViolationRow extends PolicyViolation {
   readonly acknowledgedBy?: string | undefined;
   /** The name of another policy that denied the exec, if the listed policy only reported it. */
   readonly deniedBy?: string;
+  /** If the row stands for several violations of one shell command, the number of that command's different values. */
+  readonly values?: number;
+}
+
+/** Returns the violation of a row, with the arguments that any of the row's policies has recorded. */
+export function recordedIn({ record, others = [] }: ViolationRow): ViolationRecord {
+  return withRecordedArguments(
+    record,
+    others.map((each) => each.record),
+  );
 }
 
 /**
@@ -66,12 +76,11 @@ export function violationColumns(
     }),
     ...callerColumns(rows, ({ record }) => record),
     { title: 'EXECUTABLE', overflow: 'verbatim', cell: ({ record }) => describeExecutable(record) },
-    ...argumentColumns(rows, ({ record, others = [] }) =>
-      withRecordedArguments(
-        record,
-        others.map((each) => each.record),
-      ),
-    ),
+    ...argumentColumns(rows, recordedIn).map((column) => ({
+      ...column,
+      cell: (row: ViolationRow) =>
+        row.values === undefined ? column.cell(row) : `${column.cell(row)} (newest of ${row.values} values)`,
+    })),
   ];
 }
 

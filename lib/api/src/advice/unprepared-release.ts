@@ -31,8 +31,10 @@ export interface BlockedWorkload {
 
 /** The creation times of a workload's versions and pods, in milliseconds since 1970. */
 export interface WorkloadHistory {
-  /** The creation times of the workload itself, and of each of its stored revisions. */
+  /** The creation times of the workload itself, and of its stored revisions apart from those in `bindingsMs`. */
   readonly revisionsMs: readonly number[];
+  /** The creation times of the revisions that changed only the policy label, as `bind` does. They are no new versions. */
+  readonly bindingsMs: readonly number[];
   /** The creation times of the pods that still exist, by name. */
   readonly podsMs: ReadonlyMap<string, number>;
 }
@@ -81,9 +83,11 @@ export function beganWithRelease(
   const denials = [...active, ...continued];
   const firstMs = findFirstMs(denials);
   const oldestPodMs = Math.min(...denials.map(({ podName }) => history.podsMs.get(podName) ?? Infinity));
-  return history.revisionsMs.some(
-    (createdMs) => createdMs <= Math.min(firstMs, oldestPodMs) && firstMs - createdMs <= RELEASE_MS,
-  );
+  const latestOf = (timesMs: readonly number[]): number =>
+    Math.max(...timesMs.filter((createdMs) => createdMs <= Math.min(firstMs, oldestPodMs)));
+  const releasedMs = latestOf(history.revisionsMs);
+  // If the pods were last replaced only to change their policy label, their version had already run without a denial.
+  return firstMs - releasedMs <= RELEASE_MS && latestOf(history.bindingsMs) < releasedMs;
 }
 
 /** The policy, container and workload or image for which shell commands were just allowed. */
