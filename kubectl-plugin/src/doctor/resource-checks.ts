@@ -23,6 +23,7 @@ import {
   targetOf,
   toSentence,
 } from './facts.ts';
+import { checkContainerNames } from './container-names.ts';
 import { findLostProtection } from './lost-protection.ts';
 import type { PodAndState } from '../views/pods/pod-protection.ts';
 import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
@@ -38,6 +39,7 @@ export function checkResources(facts: ClusterFacts): readonly Finding[] {
     checkWorkloadLabels,
     checkPods,
     checkTemplatePolicies,
+    checkContainerNames,
     checkAutoBinding,
     checkRequiredPlugins,
   ];

@@ -143,8 +143,9 @@ export class MemoryNode {
     const { uid = '' } = pod.metadata;
     const failures = this.#pods.get(uid) ?? new Map<string, Failure>();
     this.#pods.set(uid, failures);
-    const containerStatuses: ContainerStatus[] = [];
-    for (const spec of pod.spec.containers) {
+    const statuses: ContainerStatus[] = [];
+    const { containers, ephemeralContainers = [] } = pod.spec;
+    for (const spec of [...containers, ...ephemeralContainers]) {
       const find = () => this.runtime.containersOf(uid).find(({ container }) => container.name === spec.name);
       const failure = failures.get(spec.name);
       if (find() === undefined && performance.now() >= (failure?.retryAtMs ?? 0)) {
@@ -157,13 +158,13 @@ export class MemoryNode {
       const { name, image } = spec;
       const id = find()?.container.id;
       const waiting = { reason: 'RunContainerError', message: failures.get(name)?.message ?? '' };
-      containerStatuses.push(
+      statuses.push(
         id === undefined
           ? { name, image, ready: false, state: { waiting } }
           : { name, image, ready: true, state: { running: {} }, containerID: `containerd://${id}` },
       );
     }
-    this.#reportStatus(pod, containerStatuses);
+    this.#reportStatus(pod, statuses.slice(0, containers.length), statuses.slice(containers.length));
   }
 
   async #startContainer(pod: PodObject, spec: ContainerSpec): Promise<void> {
@@ -176,21 +177,28 @@ export class MemoryNode {
     throw new Error(`exec ${path}: operation not permitted`);
   }
 
-  #reportStatus(started: PodObject, containerStatuses: readonly ContainerStatus[]): void {
+  #reportStatus(
+    started: PodObject,
+    containerStatuses: readonly ContainerStatus[],
+    ephemeralContainerStatuses: readonly ContainerStatus[],
+  ): void {
     const path = pathOf(PODS, started);
     const pod = this.#cluster.api.get(path) as PodObject | undefined;
     if (pod === undefined || pod.metadata.uid !== started.metadata.uid || hasFinished(pod) || this.isLost)
       return;
     const isRunning = containerStatuses.every(({ ready }) => ready);
     const becomesReady = isRunning && pod.spec.readinessGates === undefined;
-    if (isReady(pod) === becomesReady && isDeepStrictEqual(pod.status?.containerStatuses, containerStatuses))
-      return;
+    const isUnchanged =
+      isDeepStrictEqual(pod.status?.containerStatuses, containerStatuses) &&
+      isDeepStrictEqual(pod.status?.ephemeralContainerStatuses ?? [], ephemeralContainerStatuses);
+    if (isReady(pod) === becomesReady && isUnchanged) return;
     const status = {
       startTime: toTimestamp(Date.now()),
       ...pod.status,
       phase: isRunning ? 'Running' : 'Pending',
       conditions: [toReadyCondition(becomesReady ? 'True' : 'False')],
       containerStatuses,
+      ...(ephemeralContainerStatuses.length > 0 && { ephemeralContainerStatuses }),
     };
     this.#cluster.api.put(path, { ...pod, status });
   }

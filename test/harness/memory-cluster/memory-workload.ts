@@ -58,10 +58,14 @@ export class MemoryPod {
     return node;
   }
 
-  /** Whether all of its containers run. */
+  /** Whether all of its containers run, apart from debug containers. */
   get isRunning(): boolean {
     const { metadata, spec } = this.object;
-    return this.#findNode()?.runtime.containersOf(metadata.uid).length === spec.containers.length;
+    const running = this.#findNode()?.runtime.containersOf(metadata.uid);
+    return (
+      running !== undefined &&
+      spec.containers.every(({ name }) => running.some(({ container }) => container.name === name))
+    );
   }
 
   /** Starts a program. The maps of the node decide, and its agent gets the record. */
@@ -77,6 +81,18 @@ export class MemoryPod {
   /** Ends a container, by default the first. The kubelet starts it again. */
   async restartContainer(name = this.object.spec.containers[0]?.name ?? ''): Promise<void> {
     await this.node.restartContainer(this.object.metadata.uid, name);
+  }
+
+  /** Adds a container as `kubectl debug` does, but without admission. The container runs until the pod ends. */
+  async debug(name = 'debugger-x7k2p'): Promise<void> {
+    const pod = this.#current();
+    if (pod === undefined) throw new Error(`pod ${this.name} is deleted`);
+    const added = { name, image: 'busybox:stable', command: ['/bin/sh'] };
+    const ephemeralContainers = [...(pod.spec.ephemeralContainers ?? []), added];
+    this.#cluster.api.put(pathOf(PODS, pod), { ...pod, spec: { ...pod.spec, ephemeralContainers } });
+    await this.#cluster.briefly(
+      () => this.#current()?.status?.ephemeralContainerStatuses?.length === ephemeralContainers.length,
+    );
   }
 
   /** Ends the containers of a Job's pod or of a bare pod. The object stays. */
@@ -160,9 +176,14 @@ export class MemoryWorkload {
 
   /** As `kubectl rollout restart` of a Deployment, a StatefulSet or a DaemonSet. */
   async rollOut(): Promise<void> {
-    const previous = this.pods;
     const annotations = { 'kubectl.kubernetes.io/restartedAt': new Date().toISOString() };
-    await this.#patch({ spec: { template: { metadata: { annotations } } } });
+    await this.changeTemplate({ metadata: { annotations } });
+  }
+
+  /** Merges the fields into the pod template of a Deployment, a StatefulSet or a DaemonSet, and waits for the new pods. */
+  async changeTemplate(template: object): Promise<void> {
+    const previous = this.pods;
+    await this.#patch({ spec: { template } });
     await this.untilStarted(previous);
   }
 

@@ -41,6 +41,7 @@ export interface PodSpec {
   readonly readinessGates?: readonly object[];
   readonly volumes?: readonly object[];
   readonly containers: readonly ContainerSpec[];
+  readonly ephemeralContainers?: readonly ContainerSpec[];
 }
 
 export interface PodObject extends KubeObject {
@@ -49,6 +50,7 @@ export interface PodObject extends KubeObject {
     readonly phase?: string;
     readonly conditions?: readonly { readonly type: string; readonly status: string }[];
     readonly containerStatuses?: readonly unknown[];
+    readonly ephemeralContainerStatuses?: readonly unknown[];
   };
 }
 

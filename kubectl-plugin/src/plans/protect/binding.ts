@@ -1,6 +1,10 @@
 import { selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
-import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
+import {
+  type DeclaredContainers,
+  findCoverage,
+  toDeclaredContainers,
+} from '@runtime-enforcer/api/policy/container-coverage';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -9,13 +13,12 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
-import type { Workload } from '../../base/kube-types.ts';
+import type { Pod, PodTemplate, Workload } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { getPolicy, ignoreForbidden, objectAt } from '../../cluster/objects.ts';
 import {
-  containerNames,
   describeRollout,
   templateOf,
   templatePatch,
@@ -26,6 +29,7 @@ import {
 } from '../../cluster/workloads.ts';
 import { OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
 import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { describeMissedContainers, predictContainers } from '../../views/workloads/missed-containers.ts';
 import { listPolicies } from '../../views/pods/protection-facts.ts';
 import {
   breaksSelector,
@@ -64,13 +68,14 @@ export async function planBinding(
   }
   const before = templatePolicy(object, resource);
   const rollout = awaitPods(connection, { resource, name }, policy);
-  const pods = waitsForReadyPods(object, resource) ? await listOwnPods(connection, resource, object) : [];
-  const stall = warnOfUnreadyPods(name, pods, policy);
+  const pods = await listOwnPods(connection, resource, object);
+  const stall = waitsForReadyPods(object, resource) ? warnOfUnreadyPods(name, pods, policy) : undefined;
   if (before === policy) {
     const state = policy === undefined ? 'is not bound to a policy' : `is already bound to ${quote(policy)}`;
     const steps: PlanStep[] = [saying(`${title} ${state}.`)];
     if (!findRolloutBlocker(object, resource)) steps.push(rollout);
-    return { notes: stall === undefined ? [] : [stall], steps };
+    const missed = policy === undefined ? [] : await describeIdlePolicy(connection, policy, template, pods);
+    return { notes: [...toWarnings(missed), ...(stall === undefined ? [] : [stall])], steps };
   }
   if (resource.kind === 'Job') {
     throw new PluginError(
@@ -93,7 +98,8 @@ export async function planBinding(
         `the plugin cannot check whether this change lowers protection, because ${unreadable.cause}`,
       );
   policies = policies.filter(isReadable);
-  const containers = containerNames(template);
+  const next = predictContainers(template, pods);
+  const containers = [...next.auxiliary, ...next.main];
   const keeper = findKeeper(object);
   if (keeper && wanted !== undefined) {
     const ways = describeOperatorWays(namespace, policy).join(' ');
@@ -103,7 +109,7 @@ export async function planBinding(
       `make sure that the operator of ${resource.kind} replaces the pods when a label of the pod template changes. ${OPERATOR_LABEL_DANGER}`,
     );
   }
-  if (wanted !== undefined) warnings.push(...describeMismatches(wanted, containers, policies));
+  if (wanted !== undefined) warnings.push(...describeMismatches(wanted, next, pods, policies));
   const workload = { kind: resource.kind, name: object.metadata.name };
   for (const loss of describeRebinding(policies, containers, [before, policy], workload))
     warnings.push(`${LOWERS} ${loss}`);
@@ -128,6 +134,19 @@ export async function planBinding(
     question: CONTINUE,
     steps: [{ write, done: [`${done} ${what}.`], would: [`Would ${verb} ${what}.`] }, rollout],
   };
+}
+
+/** Returns a warning if a workload is already bound to a policy that covers none of its containers. */
+async function describeIdlePolicy(
+  { client, namespace }: Connection,
+  name: string,
+  template: PodTemplate,
+  pods: readonly Pod[],
+): Promise<string[]> {
+  const policies = await listPolicies(client, namespace).catch(ignoreForbidden);
+  const policy = policies?.filter(isReadable).find(({ metadata }) => metadata.name === name);
+  const missed = policy && describeMissedContainers(policy, template, pods);
+  return missed === undefined ? [] : [missed];
 }
 
 /** Returns the policy with its violations, but with a spec that denies nothing. */
@@ -186,13 +205,24 @@ export function describeRebinding(
   return describePodLosses(labelled(before), labelled(after), subjects, clusterNowMs());
 }
 
+/**
+ * Describes the containers that the policy lacks, and the rules that no container uses.
+ * @param next the containers that the workload's next pod will have
+ */
 function describeMismatches(
   { metadata: { name }, spec }: WorkloadPolicy,
-  containers: readonly string[],
+  next: DeclaredContainers,
+  pods: readonly Pod[],
   policies: readonly WorkloadPolicy[],
 ): readonly string[] {
-  const unlisted = containers.filter((container) => rulesOf(spec, container) === undefined);
-  const unused = [...spec.rulesByContainer.keys()].filter((container) => !containers.includes(container));
+  const ofNext = findCoverage(spec, next);
+  const ofPods = pods.map((pod) => findCoverage(spec, toDeclaredContainers(pod)));
+  const unlisted = [...new Set([ofNext, ...ofPods].flatMap((coverage) => coverage.unlisted))];
+  const describeUnused = (container: string): string => {
+    const isInPod = ofPods.some(({ unused }) => !unused.includes(container));
+    const lacking = isInPod ? 'the pod template has' : 'the pods have';
+    return `policy ${name} has rules for container ${container}, but ${lacking} no such container`;
+  };
   const effectOn = (container: string): string => {
     if (spec.unlistedContainers === 'deny') return 'may start no program';
     const { applied } = selectAmong({ container, labels: new Map([[POLICY_LABEL, name]]) }, policies);
@@ -201,9 +231,7 @@ function describeMismatches(
   };
   return [
     ...unlisted.map((each) => `container ${each} is not in policy ${name} and ${effectOn(each)}`),
-    ...unused.map(
-      (each) => `policy ${name} has rules for container ${each}, but the pods have no such container`,
-    ),
+    ...ofNext.unused.map(describeUnused),
   ];
 }
 

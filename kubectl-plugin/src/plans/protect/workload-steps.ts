@@ -16,6 +16,7 @@ import { shortList } from '../../output/named.ts';
 import type { WorkloadRow } from '../../output/workload-row.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { type BindingStep, findBindingStep, toExportCommand } from '../../views/workloads/binding-step.ts';
+import { describeMissedContainers } from '../../views/workloads/missed-containers.ts';
 import { summarizeProposal } from '../../views/proposals/proposal-summary.ts';
 import type { WorkloadDetails } from '../../views/workloads/workload-rows.ts';
 import { containerNames } from '../../cluster/workloads.ts';
@@ -260,10 +261,17 @@ function findMonitorStep(workload: WorkloadDetails, options: StepOptions): Workl
   // unbound and those pods have not been replaced yet.
   const isBeingUnbound = object !== undefined && label === undefined && own === intended;
   if (own !== undefined && (!isBeingUnbound || own.spec.binding.autoBind))
-    return findRolloutStep(workload, own);
+    return findMissedContainers(workload, own) ?? findRolloutStep(workload, own);
   if (intended !== undefined) return findBindStep(workload, intended);
   if (proposal !== undefined) return findPromoteStep(workload, proposal, options);
   return manual('the workload has no proposal, because nothing has been learned for it', []);
+}
+
+/** Leaves a workload out if the policy covers none of its containers, because no mode would then check anything. */
+function findMissedContainers({ object, pods }: WorkloadDetails, policy: WorkloadPolicy): WorkloadStep {
+  const { name, namespace } = policy.metadata;
+  const missed = describeMissedContainers(policy, object?.template, pods);
+  return missed === undefined ? undefined : manual(missed, ['policy', 'show', name, '-n', namespace]);
 }
 
 function findPromoteStep(
@@ -280,6 +288,8 @@ function findPromoteStep(
   if (obstacle !== undefined) return manual(obstacle, reviewCommand(row));
   if (gaps.length > 0 && !ignoresGaps)
     return { ...manual(`learning is incomplete: ${gaps.join(', ')}`, reviewCommand(row)), hasGaps: true };
+  const missed = describeMissedContainers(promoted.value, object?.template, workload.pods);
+  if (missed !== undefined) return manual(missed, reviewCommand(row));
   if (!strengthened.ok)
     return manual('the rules for --restrict cannot be derived from the proposal', reviewCommand(row));
   const remarks = [...gaps, ...concerns];
@@ -293,7 +303,7 @@ function findBindStep(workload: WorkloadDetails, policy: WorkloadPolicy): Worklo
   const { row, object } = workload;
   const { name } = policy.metadata;
   const obstacle = findBindObstacle(workload, policy);
-  if (obstacle === undefined) return automatic(['bind'], name);
+  if (obstacle === undefined) return findMissedContainers(workload, policy) ?? automatic(['bind'], name);
   const isBindable = row.kind !== 'Job' && row.kind !== 'Pod' && (object !== undefined || row.pods > 0);
   return manual(obstacle, isBindable ? (findBinding(workload)?.command ?? []) : []);
 }

@@ -1,0 +1,48 @@
+// Finds a workload whose policy covers none of its containers, for example because a new version of its chart has
+// renamed them. The pod template and each pod are checked separately, because they differ during a rollout.
+import {
+  type ContainerCoverage,
+  type DeclaredContainers,
+  findCoverage,
+  toDeclaredContainers,
+  withInjectedContainers,
+} from '@runtime-enforcer/api/policy/container-coverage';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { isFinished, labelsOf, type Pod, type PodTemplate } from '../../base/kube-types.ts';
+import { shortList } from '../../output/named.ts';
+
+/** Returns the containers that the next pod of a workload will have, including the sidecars injected into its pods. */
+export function predictContainers(template: PodTemplate, pods: readonly Pod[]): DeclaredContainers {
+  return withInjectedContainers(toDeclaredContainers(template), pods.map(toDeclaredContainers));
+}
+
+/**
+ * Returns a clause such as "policy web has rules for container app, but the pod template has container storefront".
+ * Returns undefined if the policy covers the template and all running pods that name the policy.
+ * @param template the workload's pod template, if it names the policy or is about to
+ */
+export function describeMissedContainers(
+  { metadata: { name }, spec }: WorkloadPolicy,
+  template: PodTemplate | undefined,
+  pods: readonly Pod[],
+): string | undefined {
+  const running = pods.filter((pod) => !isFinished(pod) && pod.metadata.deletionTimestamp === undefined);
+  for (const pod of running) {
+    if (labelsOf(pod).get(POLICY_LABEL) !== name) continue;
+    const coverage = findCoverage(spec, toDeclaredContainers(pod));
+    if (coverage.missesApplication) return compareNames(name, coverage, 'a running pod');
+  }
+  if (template === undefined) return undefined;
+  const coverage = findCoverage(spec, predictContainers(template, running));
+  return coverage.missesApplication ? compareNames(name, coverage, 'the pod template') : undefined;
+}
+
+function compareNames(policy: string, { unused, unlisted }: ContainerCoverage, place: string): string {
+  return `policy ${policy} has rules for ${nameContainers(unused)}, but ${place} has ${nameContainers(unlisted)}`;
+}
+
+function nameContainers(names: readonly string[]): string {
+  if (names.length === 0) return 'no container';
+  return `${names.length === 1 ? 'container' : 'containers'} ${shortList(names)}`;
+}

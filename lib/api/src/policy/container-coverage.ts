@@ -1,0 +1,71 @@
+// Decides which containers of a pod or a pod template a policy covers. A policy finds its rules by the name of a
+// container, so it stops covering a container that is renamed. The commands `doctor`, `protect` and `bind` and the alert
+// on lost protection all use this file, and so all of them leave out the containers that `kubectl debug` adds.
+import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
+import { isObject } from '../schema/validators.ts';
+import { isRestricted, rulesOf } from './binding.ts';
+
+/** The names of the containers of a pod or a pod template, without debug containers. */
+export interface DeclaredContainers {
+  /** The names in `spec.containers`. */
+  readonly main: readonly string[];
+  /** The names of the init containers. For a template, the containers that are injected into its pods are included. */
+  readonly auxiliary: readonly string[];
+}
+
+export interface ContainerCoverage {
+  /** The containers for which the policy has no rules, not even `defaultRules`. */
+  readonly unlisted: readonly string[];
+  /** The names in the policy's `rulesByContainer` that no container has. */
+  readonly unused: readonly string[];
+  /**
+   * Whether the policy checks none of the main containers, although it was meant to. This is false for a policy that
+   * was written only for an init container or an injected sidecar, as long as the pod has that container.
+   */
+  readonly missesApplication: boolean;
+}
+
+/** Compares the container names in a policy with those of one pod or one pod template. */
+export function findCoverage(
+  spec: WorkloadPolicySpec,
+  { main, auxiliary }: DeclaredContainers,
+): ContainerCoverage {
+  const all = [...auxiliary, ...main];
+  const unlisted = all.filter((name) => rulesOf(spec, name) === undefined);
+  const unused = [...spec.rulesByContainer.keys()].filter((name) => !all.includes(name));
+  const coversMain = main.some((name) => isRestricted(spec, name));
+  const isForAuxiliary = spec.rulesByContainer.size > 0 && unused.length === 0;
+  return { unlisted, unused, missesApplication: main.length > 0 && !coversMain && !isForAuxiliary };
+}
+
+/** Reads the container names of a pod or a pod template. The spec is untrusted, so malformed entries are skipped. */
+export function toDeclaredContainers({ spec }: { readonly spec?: unknown }): DeclaredContainers {
+  if (!isObject(spec)) return { main: [], auxiliary: [] };
+  return { main: namesIn(spec['containers']), auxiliary: namesIn(spec['initContainers']) };
+}
+
+/**
+ * Adds to a pod template the containers that an admission webhook injects into its pods, such as the proxy of a service
+ * mesh. A pod that lacks one of the template's containers is ignored, because it comes from an earlier template.
+ * Otherwise the old name of a renamed container would be taken for an injected container while a rollout is stalled.
+ */
+export function withInjectedContainers(
+  template: DeclaredContainers,
+  pods: readonly DeclaredContainers[],
+): DeclaredContainers {
+  const written = new Set([...template.auxiliary, ...template.main]);
+  const auxiliary = new Set(template.auxiliary);
+  for (const pod of pods) {
+    const names = new Set([...pod.auxiliary, ...pod.main]);
+    if (!names.isSupersetOf(written)) continue;
+    for (const name of names.difference(written)) auxiliary.add(name);
+  }
+  return { main: template.main, auxiliary: [...auxiliary] };
+}
+
+function namesIn(containers: unknown): string[] {
+  if (!Array.isArray(containers)) return [];
+  return (containers as unknown[]).flatMap((container) =>
+    isObject(container) && typeof container['name'] === 'string' ? [container['name']] : [],
+  );
+}
