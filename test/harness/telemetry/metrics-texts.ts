@@ -75,7 +75,15 @@ export async function controllerMetricsText(): Promise<string> {
     state: new Map([['protected', 2] as const, ['monitored', 1] as const]),
     shell: new Map([['denied', 2] as const]),
     excludedPods: new Map([['NodeSelector', 1] as const]),
-    protections: [{ kind: 'Deployment', name: 'web', isProtected: true, denyingPolicies: ['web'] }],
+    protections: [
+      {
+        kind: 'Deployment',
+        name: 'web',
+        protection: { isProtected: true, denyingPolicies: ['web'] },
+        repositories: ['shop/web'],
+        createdAtMs: 0,
+      },
+    ],
   };
   const { metadata, spec } = policyWith({ executables: { allowed: [] } });
   const exceptions = [{ until: '2999-01-01T00:00:00Z', mode: 'monitor' } as const];

@@ -10,7 +10,8 @@ import {
 } from '@runtime-enforcer/api/status/workloads/workload-state';
 import { Counter, Gauge, Histogram, type Registry } from '@prometheus-io/client';
 import type { Rejection } from '../agents/pending-entries.ts';
-import { observeProtection, type WorkloadProtection } from './protection-metrics.ts';
+import type { WorkloadProtection } from './protection-history.ts';
+import { observeProtection } from './protection-metrics.ts';
 import { observeViolations, type ReadPolicies } from './violation-metrics.ts';
 
 /** The numbers of workloads in one namespace, by their state and by whether their application can start a shell. */
@@ -22,10 +23,7 @@ export interface StateCounts {
    * of DaemonSets are not counted.
    */
   readonly excludedPods: ReadonlyMap<ExclusionReason, number>;
-  /**
-   * How each workload is protected. It includes only workloads with at least one pod whose state is neither "not
-   * confirmed" nor "exempt".
-   */
+  /** How each workload is protected, if its debug containers are left out. */
   readonly protections: readonly WorkloadProtection[];
 }
 

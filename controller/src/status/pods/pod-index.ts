@@ -4,6 +4,10 @@
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
+import {
+  type DeclaredContainers,
+  toDeclaredContainers,
+} from '@runtime-enforcer/api/policy/container-coverage';
 import { MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
   findOwnerToRead,
@@ -17,6 +21,7 @@ import {
   type PodContainers,
   type PodWithContainers,
   toPodContainers,
+  withoutDebugContainers,
 } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { RecentNodes } from '@runtime-enforcer/api/status/violations/violation-cursors';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -51,6 +56,9 @@ interface PodTraits {
    */
   readonly workload: PodWorkload;
   readonly containers: PodContainers;
+  readonly declared: DeclaredContainers;
+  /** The pod's containers without its debug containers. It is undefined if the pod has never had a debug container. */
+  readonly withoutDebug: PodContainers | undefined;
 }
 
 export interface IndexedPod {
@@ -250,10 +258,14 @@ function createTraitsReader(
     const { namespace = '' } = pod.metadata;
     const labels = new Map(Object.entries(pod.metadata.labels ?? {}));
     const selecting = [...labels].filter(([key]) => key === POLICY_LABEL || key === MODE_LABEL);
+    const typed = pod as PodWithContainers;
+    const hasDebugContainer = (typed.spec?.ephemeralContainers?.length ?? 0) > 0;
     const others = {
       isProductPod: isProductPod({ namespace, labels }, productNamespaces),
       workload: workloadOfPod(toOwnedPod(pod.metadata)),
-      containers: toPodContainers(pod as PodWithContainers),
+      containers: toPodContainers(typed),
+      declared: toDeclaredContainers(typed),
+      withoutDebug: hasDebugContainer ? withoutDebugContainers(typed) : undefined,
     };
     const key = JSON.stringify([selecting, others]);
     const traits = shared.get(key) ?? { labels: new Map(selecting), ...others };

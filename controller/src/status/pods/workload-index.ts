@@ -5,15 +5,17 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { countEach } from '@runtime-enforcer/api/base/counts';
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { monitorWindowOf } from '@runtime-enforcer/api/policy/binding';
-import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
+import { AGENT_COMPONENT, containerFieldPath } from '@runtime-enforcer/api/resources/container-event';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import { type ExclusionReason, losesProtection } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import {
   type AgentEvent,
   eventsOfPod,
   findPodProblem,
   isContainerEvent,
+  type PodContainers,
   toContainerEvents,
 } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import {
@@ -36,6 +38,7 @@ import { nextEnd } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { IndexedPod } from './pod-index.ts';
 import type { PolicyReconciler } from '../writing/policy-reconciler.ts';
 import type { StatusContext } from '../writing/status-writer.ts';
+import type { WorkloadProtection } from '../metrics/protection-history.ts';
 import type { StateCounts } from '../metrics/status-metrics.ts';
 
 /**
@@ -51,6 +54,7 @@ interface CountedWorkload extends RunningWorkload, Pick<StateOfPod, 'shell'> {
    */
   readonly excludedPods: ExclusionReason[];
   readonly protection: Protection | undefined;
+  readonly oldestPod: IndexedPod;
 }
 
 export interface WorkloadIndex {
@@ -100,19 +104,22 @@ export function createWorkloadIndex(
       ),
   });
 
-  function createJudge(namespace: string): (pod: IndexedPod) => StateOfPod {
+  /** Returns a function that works out the state of a pod. With `only`, it ignores the pod's other containers. */
+  function createJudge(namespace: string): (pod: IndexedPod, only?: PodContainers) => StateOfPod {
     const policies = reconciler.cache.policiesIn(namespace);
     const byKey = new Map<string, WorkloadPolicy>(policies.map((each) => [toPolicyKey(each.metadata), each]));
     const implicit = summarizePolicies(policies);
     const former = reconciler.cache.formerIn(namespace);
     const nowMs = Date.now();
-    return (pod) => {
+    return (pod, only) => {
       const { name, nodeName, traits } = pod;
+      // An Event about the whole pod has an empty `fieldPath`.
+      const fieldPaths = only && ['', ...only.active.map(containerFieldPath)];
       const ownEvents = eventsOfPod(
         pod,
         nodeName,
         toContainerEvents(events.byIndex('pod', `${namespace}/${name}`)),
-      );
+      ).filter(({ fieldPath }) => fieldPaths?.includes(fieldPath) ?? true);
       const node = {
         name: nodeName,
         hasReadyAgent: fleet.nodes().byName.get(nodeName)?.isReady() === true,
@@ -120,7 +127,8 @@ export function createWorkloadIndex(
         exclusion: exclusions.reasonOf(nodeName),
         verdictOf: ({ metadata }: WorkloadPolicy) => reconciler.verdictOn(toPolicyKey(metadata), nodeName),
       };
-      const { labels, isProductPod, containers } = traits;
+      const { labels, isProductPod } = traits;
+      const containers = only ?? traits.containers;
       const workload = pods.workloadOf(pod);
       const problem = findPodProblem(containers, hasEvents ? ownEvents : undefined);
       const facts = { labels, isProductPod, containers: containers.active, node, former, problem, nowMs };
@@ -131,13 +139,12 @@ export function createWorkloadIndex(
   async function workloadsIn(namespace: string): Promise<CountedWorkload[]> {
     const judge = createJudge(namespace);
     const workloads = new Map<string, CountedWorkload>();
-    const oldestPods = new Map<string, IndexedPod>();
     for (const [index, pod] of pods.podsIn(namespace).entries()) {
       if (index % PODS_PER_TURN === 0) await nextTurn();
       const { kind, name } = pods.workloadOf(pod);
       const key = `${kind}/${name}`;
       const known = workloads.get(key);
-      if (pod.createdAt < (oldestPods.get(key)?.createdAt ?? Infinity)) oldestPods.set(key, pod);
+      const oldestPod = known && known.oldestPod.createdAt <= pod.createdAt ? known.oldestPod : pod;
       const verdict = judge(pod);
       const { state, note } = (known && leastProtected([known, verdict])) ?? verdict;
       const names = verdict.policies.map(({ policy }) => policy.metadata.name);
@@ -146,9 +153,13 @@ export function createWorkloadIndex(
       const excludedPods = known?.excludedPods ?? [];
       const exclusion = exclusions.reasonOf(pod.nodeName);
       if (exclusion !== undefined && losesProtection(kind, verdict.mode)) excludedPods.push(exclusion);
-      const podUid = oldestPods.get(key)?.uid;
-      const protection = addPodProtection(known?.protection, verdict);
-      workloads.set(key, { kind, name, state, note, policies, shell, excludedPods, protection, podUid });
+      // A debug container that no policy covers makes the pod's state `withoutPolicy`. But the workload's own containers
+      // are as protected as before, so that must not raise the alert on lost protection.
+      const { declared, withoutDebug } = pod.traits;
+      const ownVerdict = withoutDebug === undefined ? verdict : judge(pod, withoutDebug);
+      const protection = addPodProtection(known?.protection, ownVerdict, declared);
+      const shown = { kind, name, state, note, policies, podUid: oldestPod.uid };
+      workloads.set(key, { ...shown, shell, excludedPods, protection, oldestPod });
     }
     return [...workloads.values()];
   }
@@ -164,9 +175,7 @@ export function createWorkloadIndex(
       state: countEach(workloads.map(({ state }) => state)),
       shell: countEach(workloads.map(({ shell }) => shell)),
       excludedPods: countEach(workloads.flatMap(({ excludedPods }) => excludedPods)),
-      protections: workloads.flatMap(({ kind, name, protection }) =>
-        protection === undefined ? [] : [{ kind, name, ...protection }],
-      ),
+      protections: workloads.map(toWorkloadProtection),
     }));
     cache.set(namespace, { counts, untilMs: Math.min(...windowEnds.filter((endMs) => endMs > nowMs)) });
     return counts;
@@ -191,6 +200,14 @@ export function createWorkloadIndex(
       return byNamespace;
     },
   };
+}
+
+function toWorkloadProtection({ kind, name, protection, oldestPod }: CountedWorkload): WorkloadProtection {
+  const { traits, images, createdAt } = oldestPod;
+  const repositories = images
+    .filter(([container]) => traits.declared.main.includes(container))
+    .map(([, image]) => repositoryOf(image));
+  return { kind, name, protection, repositories: [...new Set(repositories)], createdAtMs: createdAt };
 }
 
 /**

@@ -93,6 +93,14 @@ export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): 
   };
 }
 
+/** Returns what {@link toPodContainers} would return if nobody had added a debug container to the pod. */
+export function withoutDebugContainers({ spec, status }: PodWithContainers): PodContainers {
+  return toPodContainers({
+    spec: { ...spec, ephemeralContainers: [] },
+    status: { ...status, ephemeralContainerStatuses: [] },
+  });
+}
+
 /**
  * Returns the image of each container in a pod's spec. The spec is untrusted, so malformed containers are skipped. The
  * pod's status can show another name for the same image.

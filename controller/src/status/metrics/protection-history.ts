@@ -1,0 +1,159 @@
+// Remembers how the workloads of one namespace were protected at earlier scrapes, and counts those that have lost a
+// protection. protection-metrics.ts says what a protection is.
+
+import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
+import { isPerRunKind } from '@runtime-enforcer/api/resources/pod-workload';
+import type { Protection } from '@runtime-enforcer/api/status/workloads/workload-protection';
+import { findSidecarUsers } from './sidecar-images.ts';
+
+/**
+ * The most workloads of one namespace whose past protection is remembered. The limit saves memory in a namespace where
+ * many pods with new names come and go.
+ */
+const MAX_REMEMBERED_WORKLOADS = 10_000;
+/**
+ * A workload counts as having lost its protection if it was last protected more than `MISSING_FOR_MS` ago, but less
+ * than `HOUR_MS` ago. The chart's Prometheus rule `runtime_enforcer:workload_lost_protection:bool` uses the same two
+ * durations, and also `AFTER_RUN_MS`.
+ */
+const MISSING_FOR_MS = 300_000;
+const HOUR_MS = 3_600_000;
+/** How long a Job or a CronJob still counts after its pod has ended. The alert needs five minutes to fire. */
+const AFTER_RUN_MS = 600_000;
+/**
+ * How long a workload without pods is remembered. Its replacement may appear an hour later, and then counts for another
+ * hour. A CronJob is remembered for over a day, so that its next run is not taken for a new workload.
+ */
+const REMEMBERED_FOR_MS = { cronJob: 25 * HOUR_MS, other: 2 * HOUR_MS };
+/**
+ * The metrics record each policy that protects a workload, and also whether the workload as a whole has the state
+ * `protected`. For the latter, this value takes the place of the policy's name.
+ */
+export const WHOLE_WORKLOAD = '';
+
+/** A workload that has pods. */
+export interface WorkloadProtection {
+  readonly kind: string;
+  readonly name: string;
+  /** Undefined if every pod has the state "not confirmed" or "exempt". */
+  readonly protection: Protection | undefined;
+  /** The images of the containers in `spec.containers` of the oldest pod, in that order and without tags. */
+  readonly repositories: readonly string[];
+  /** The creation time of the oldest pod. */
+  readonly createdAtMs: number;
+}
+
+interface RememberedWorkload {
+  /** The workload as it was when it last had pods. */
+  readonly latest: WorkloadProtection;
+  readonly seenAtMs: number;
+  readonly appearedAtMs: number;
+  /**
+   * The time at which each policy was last seen to protect the workload. The key `WHOLE_WORKLOAD` has the time at which
+   * the workload last had the state `protected`.
+   */
+  readonly protectedAtMs: Map<string, number>;
+}
+
+export function keyOf({ kind, name }: WorkloadProtection): string {
+  return `${kind}/${name}`;
+}
+
+export class ProtectionHistory {
+  readonly #workloads = new Map<string, RememberedWorkload>();
+  /** The workloads that had pods at the latest call of `record`. */
+  #running = new Set<RememberedWorkload>();
+
+  get isEmpty(): boolean {
+    return this.#workloads.size === 0;
+  }
+
+  /** @param workloads all workloads of the namespace that have pods now */
+  record(workloads: readonly WorkloadProtection[], nowMs: number): void {
+    for (const [key, { latest, seenAtMs }] of this.#workloads) {
+      const limitMs = REMEMBERED_FOR_MS[latest.kind === 'CronJob' ? 'cronJob' : 'other'];
+      if (nowMs - seenAtMs >= limitMs) this.#workloads.delete(key);
+    }
+    this.#running = new Set();
+    for (const workload of workloads) {
+      const remembered = update(this.#workloads.get(keyOf(workload)), workload, nowMs);
+      setNewest(this.#workloads, keyOf(workload), remembered, MAX_REMEMBERED_WORKLOADS);
+      this.#running.add(remembered);
+    }
+  }
+
+  countLost(nowMs: number): number {
+    const all = [...this.#workloads.values()];
+    const lost = all.filter((workload) => this.#hasLostProtection(workload, nowMs));
+    return new Set([...lost, ...this.#findReplacements(all, nowMs)]).size;
+  }
+
+  #hasLostProtection(workload: RememberedWorkload, nowMs: number): boolean {
+    const { latest, seenAtMs, protectedAtMs } = workload;
+    if (latest.protection === undefined) return false;
+    const hasEndedBetween = (minAgeMs: number, maxAgeMs: number): boolean =>
+      protectedAtMs.values().some((atMs) => nowMs - atMs >= minAgeMs && nowMs - atMs < maxAgeMs);
+    if (this.#running.has(workload) && hasEndedBetween(MISSING_FOR_MS, HOUR_MS)) return true;
+    const isRecentCronJob = latest.kind === 'CronJob' && nowMs - seenAtMs < AFTER_RUN_MS;
+    return isRecentCronJob && hasEndedBetween(AFTER_RUN_MS, HOUR_MS + AFTER_RUN_MS);
+  }
+
+  /**
+   * Returns the unprotected workloads that have replaced a protected workload under another name. Two workloads belong
+   * together if they share an image that no third workload runs as a sidecar.
+   */
+  #findReplacements(all: readonly RememberedWorkload[], nowMs: number): RememberedWorkload[] {
+    // Only the workload that ended last is kept for each image. Comparing all pairs of workloads would block the
+    // controller in a namespace with thousands of Jobs.
+    const endedByImage = new Map<string, RememberedWorkload>();
+    for (const workload of all) {
+      if (this.#running.has(workload) || !wasProtectedAtEnd(workload)) continue;
+      for (const image of workload.latest.repositories)
+        if (workload.seenAtMs >= (endedByImage.get(image)?.seenAtMs ?? 0)) endedByImage.set(image, workload);
+    }
+    if (endedByImage.size === 0) return [];
+
+    const sidecarUsers = findSidecarUsers(all.map(({ latest }) => latest));
+    return all.filter((successor) => {
+      if (!this.#isActiveAndUnprotected(successor, nowMs)) return false;
+      return successor.latest.repositories.some((image) => {
+        const ended = endedByImage.get(image);
+        if (ended === undefined || ended === successor) return false;
+        const users = sidecarUsers.get(image) ?? [];
+        if (users.some((user) => user !== ended.latest && user !== successor.latest)) return false;
+        const isClose = Math.abs(successor.appearedAtMs - ended.seenAtMs) <= HOUR_MS;
+        return isClose && nowMs - Math.max(successor.appearedAtMs, ended.seenAtMs) < HOUR_MS;
+      });
+    });
+  }
+
+  #isActiveAndUnprotected(workload: RememberedWorkload, nowMs: number): boolean {
+    const { kind, protection } = workload.latest;
+    if (protection === undefined || protection.isProtected) return false;
+    if (this.#running.has(workload)) return true;
+    return (kind === 'CronJob' || isPerRunKind(kind)) && nowMs - workload.seenAtMs < AFTER_RUN_MS;
+  }
+}
+
+function update(
+  known: RememberedWorkload | undefined,
+  latest: WorkloadProtection,
+  nowMs: number,
+): RememberedWorkload {
+  const protectedAtMs = known?.protectedAtMs ?? new Map<string, number>();
+  for (const [name, atMs] of protectedAtMs)
+    if (nowMs - atMs >= HOUR_MS + AFTER_RUN_MS) protectedAtMs.delete(name);
+  for (const policy of latest.protection?.denyingPolicies ?? []) protectedAtMs.set(policy, nowMs);
+  if (latest.protection?.isProtected === true) protectedAtMs.set(WHOLE_WORKLOAD, nowMs);
+  // The age of the pods dates a workload that is seen for the first time. Otherwise every workload would seem new to a
+  // controller that has just become the leader. A workload that was protected until it lost its pods is dated anew,
+  // because the two Deployments of a blue-green release take turns.
+  const isBack = known?.latest.protection?.isProtected === true && latest.createdAtMs > known.seenAtMs;
+  const appearedAtMs = known === undefined || isBack ? latest.createdAtMs : known.appearedAtMs;
+  return { latest, seenAtMs: nowMs, appearedAtMs, protectedAtMs };
+}
+
+/** The last minutes do not count, because an upgrade may delete a workload's policy shortly before its pods end. */
+function wasProtectedAtEnd({ seenAtMs, protectedAtMs }: RememberedWorkload): boolean {
+  return seenAtMs - (protectedAtMs.get(WHOLE_WORKLOAD) ?? -Infinity) < MISSING_FOR_MS;
+}
