@@ -42,6 +42,9 @@ export const NEIGHBOUR: Application = { namespace: 'shop', name: 'ci' };
 /** It has the workloads of switch-in-rounds.ts, which checks them itself. The world does not know their violations. */
 export const CROWDED_NAMESPACE = 'crowd';
 
+/** It has the Deployment of site.ts. */
+export const SITE_NAMESPACE = 'store';
+
 export function imageOf({ namespace, name }: Application): string {
   return `${namespace}/${name}:1`;
 }

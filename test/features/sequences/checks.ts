@@ -1,8 +1,10 @@
 import { checkAlerts } from './checks/alerts.ts';
+import { checkDoctor } from './checks/doctor.ts';
 import { checkExplain } from './checks/explain.ts';
 import { checkIntent } from './checks/intent.ts';
 import { checkLogs } from './checks/logs.ts';
 import { checkLostPods } from './checks/lost-pods.ts';
+import { checkLostProtection } from './checks/lost-protection.ts';
 import { checkMaps } from './checks/maps.ts';
 import { checkProposals } from './checks/proposals.ts';
 import { checkStatuses } from './checks/statuses.ts';
@@ -19,6 +21,8 @@ export const CHECKS: readonly Check[] = [
   checkProposals,
   checkAlerts,
   checkWorkloads,
+  checkDoctor,
+  checkLostProtection,
   checkExplain,
   checkLostPods,
   checkLogs,

@@ -1,10 +1,14 @@
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { temporaryDigestOf } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf } from '../../../../kubectl-plugin/src/base/kube-types.ts';
 import { clusterPolicyOf } from '../../../../kubectl-plugin/src/cluster/objects.ts';
-import { APPLICATIONS, CLUSTER_POLICY, NEIGHBOUR } from '../applications.ts';
+import { APPLICATIONS, CLUSTER_POLICY, NEIGHBOUR, SITE_NAMESPACE } from '../applications.ts';
 import { listPolicies, parsePolicy } from '../intent.ts';
 import { findApplied } from '../rights.ts';
+import { listRunningPods } from '../running-pods.ts';
 import type { Check, World } from '../world.ts';
 
 /** Every policy is ready as it is now, on every node, and counts the pods to which it applies. */
@@ -22,11 +26,21 @@ export const checkStatuses: Check = (world) => {
     .flatMap((instance) => findApplied(instance, policies, Date.now()));
   for (const object of listPolicies(cluster)) {
     const policy = parsePolicy(object);
-    const pods = applied.filter((each) => each.policy === policy).length;
+    const pods =
+      policy.metadata.namespace === SITE_NAMESPACE
+        ? countSitePods(world, policy)
+        : applied.filter((each) => each.policy === policy).length;
     const observedTemporaryExceptions = temporaryDigestOf(policy.spec);
     expectStatus(world, object, { observedTemporaryExceptions, pods, successfulNodes: cluster.nodes.length });
   }
 };
+
+/** A pod that names a policy is counted even if the policy has no rules for its containers. */
+function countSitePods(world: World, policy: WorkloadPolicy): number {
+  return listRunningPods(world, [SITE_NAMESPACE]).filter(
+    ({ pod }) => isImplicit(policy) || pod.object.metadata.labels?.[POLICY_LABEL] === policy.metadata.name,
+  ).length;
+}
 
 function expectStatus(world: World, object: KubeObject, fields: Readonly<Record<string, unknown>>): void {
   const { namespace = '', name, generation } = object.metadata;

@@ -1,6 +1,6 @@
 import { recordOf } from '../../../../kubectl-plugin/src/base/kube-types.ts';
-import { APPLICATIONS, NEIGHBOUR } from '../applications.ts';
 import { listPolicies } from '../intent.ts';
+import { listRunningPods } from '../running-pods.ts';
 import type { StepKind } from '../world.ts';
 
 /** Longer than the controller needs to notice that an agent is silent. */
@@ -19,7 +19,7 @@ export const LOSE_NODE: StepKind = {
     if (wasDisturbed || random.pick([true, false])) return;
 
     world.note(`the pods of ${node.name} are deleted`);
-    for (const { pod } of world.instances([...APPLICATIONS, NEIGHBOUR])) if (pod.node === node) pod.delete();
+    for (const { pod } of listRunningPods(world)) if (pod.node === node) pod.delete();
     await cluster.advance(UNTIL_NOTICED);
     for (const { metadata, status } of listPolicies(cluster)) {
       if (recordOf(status)['phase'] !== 'Ready')
