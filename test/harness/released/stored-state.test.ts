@@ -441,11 +441,28 @@ describe.each(UNTAGGED_RELEASES.slice(8))('what 0.8.0 added, as $name stored it'
     const parsed = parseWorkloadPolicy(stored);
     const policy = parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
     expect(workloadPolicyObject(policy)).toEqual(stored);
+    // The edits deny only a file, which later releases note in each entry.
+    const mark = name === '0.8.0' ? {} : { shellsUnaffected: true };
     expect(policy.status?.lostEvidence).toEqual([
-      { workload: { kind: 'Deployment', name: 'web' }, lostAt: '2026-01-31T12:03:00Z' },
-      { image: 'example.org/task', lostAt: '2026-01-31T12:02:00Z' },
-      { image: 'example.org/task', container: 'main', lostAt: '2026-01-31T12:02:00Z' },
-      { container: 'main', lostAt: '2026-01-31T12:01:00Z' },
+      { workload: { kind: 'Deployment', name: 'web' }, lostAt: '2026-01-31T12:03:00Z', ...mark },
+      { image: 'example.org/task', lostAt: '2026-01-31T12:02:00Z', ...mark },
+      { image: 'example.org/task', container: 'main', lostAt: '2026-01-31T12:02:00Z', ...mark },
+      { container: 'main', lostAt: '2026-01-31T12:01:00Z', ...mark },
+      { lostAt: '2026-01-31T12:00:00Z', ...mark },
+    ]);
+  });
+});
+
+describe.each(UNTAGGED_RELEASES.slice(9))('what 0.9.0 added, as $name stored it', ({ name }) => {
+  useStoredFiles(name);
+
+  it('shellsUnaffected in lostEvidence: an earlier loss of shell commands keeps its own time', async () => {
+    const stored = await readJson('unaffected-shells.json');
+    const parsed = parseWorkloadPolicy(stored);
+    const policy = parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
+    expect(workloadPolicyObject(policy)).toEqual(stored);
+    expect(policy.status?.lostEvidence).toEqual([
+      { lostAt: '2026-01-31T12:01:00Z', shellsUnaffected: true },
       { lostAt: '2026-01-31T12:00:00Z' },
     ]);
   });

@@ -39,6 +39,7 @@ export async function writeStoredData(sources, version, directory) {
   const hasInitFiles = hasWidePlaceholders && version !== '0.5.0';
   const hasRounds = hasInitFiles && version !== '0.6.0';
   const notesStricterRules = hasRounds && version !== '0.7.0';
+  const marksUnaffectedShells = notesStricterRules && version !== '0.8.0';
   const { fakeContainer, fakeEvent, fakeKey, fakeReporting } = await load('fake-kernel');
   const { log, counters } = fakeReporting();
   const failures = (place) => {
@@ -380,6 +381,16 @@ export async function writeStoredData(sources, version, directory) {
     }
     const stored = workloadPolicyObject(allPods([], stricter, { lostEvidence }));
     writeFileSync(join(directory, 'stricter-rules.json'), JSON.stringify(stored));
+
+    if (marksUnaffectedShells) {
+      // Denying shells can hide shell commands. The later edit denies only a file, which cannot.
+      const noShells = allPods([], { shells: 'Deny' });
+      const noCurl = allPods([], { shells: 'Deny', ...stricter });
+      const first = finishSteps(findLossesOfEdit(allPods([]).spec, noShells.spec, '2026-01-31T12:00:00Z'));
+      const second = finishSteps(findLossesOfEdit(noShells.spec, noCurl.spec, '2026-01-31T12:01:00Z'));
+      const marked = allPods([], { shells: 'Deny', ...stricter }, { lostEvidence: addLosses(first, second) });
+      writeFileSync(join(directory, 'unaffected-shells.json'), JSON.stringify(workloadPolicyObject(marked)));
+    }
   }
 
   if (hasInitFiles) {
