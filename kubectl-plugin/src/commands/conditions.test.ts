@@ -142,7 +142,7 @@ describe('explain', () => {
   it('offers kubectl debug first, except for a probe', async () => {
     const cluster = clusterWith();
     expect((await cluster.run(EXEC)).stderr).toMatch(
-      /^To see each step .*\nInstead of kubectl exec.*\n {2}kubectl debug -it db-0 -n \w+ --image=busybox --target=app\nCause.*\nTo allow it/,
+      /^To see each step .*\nInstead of kubectl exec.*\n {2}kubectl debug -it db-0 -n \w+ --image=docker\.io\/library\/busybox --target=app\nCause.*\nTo allow it/,
     );
     const probe = EXEC.replace(/id$/, 'ready');
     const { stderr } = await cluster.run(probe);

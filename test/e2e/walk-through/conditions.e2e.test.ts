@@ -32,7 +32,7 @@ it.each(await pageSections('guides/restrict-shells.md'))('$title', async ({ titl
     .filter((part) => typeof part !== 'string')
     .map(({ command, expected }) => ({
       command: command
-        .replace('python:3.13-slim', 'test.local/python:1')
+        .replace('docker.io/library/python:3.13-slim', 'test.local/python:1')
         .replace(' exec deployment/', ` exec --as=${USER} deployment/`),
       expected: expected.map((line) => line.replace('/usr/local/bin/python3.13', PYTHON)),
     }));

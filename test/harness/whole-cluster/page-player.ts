@@ -10,7 +10,7 @@ import { missingLine, type PlayedCommand, type PlayedSection, parseSections } fr
 import type { WholeCluster } from './whole-cluster.ts';
 
 /** The image used in the documents. The test image has the same program paths, except for the shell. */
-const PAGE_IMAGE = 'debian:stable-slim';
+const PAGE_IMAGE = 'docker.io/library/debian:stable-slim';
 const COMMAND_LIMIT_MS = 300_000;
 /** How long to retry a read-only command until it prints the documented output. */
 const SEEN_BUDGET_MS = 120_000;

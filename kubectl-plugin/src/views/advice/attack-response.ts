@@ -88,7 +88,11 @@ function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationReco
   const profile = podUser && podUser === (ownUser ?? podUser) ? 'restricted' : 'general';
   const kubectl = (...words: string[]) => toCommand(policy.metadata.namespace, words);
   const place = [podName, '-c', EVIDENCE_CONTAINER];
-  const debug = ['--image=busybox:stable', `--target=${containerName}`, `--profile=${profile}`];
+  const debug = [
+    '--image=docker.io/library/busybox:stable',
+    `--target=${containerName}`,
+    `--profile=${profile}`,
+  ];
   const file = shellWord(`${podName}.${containerName}.file`);
   const commands = [
     `${kubectl('debug', ...place, ...debug)} -- sleep 3600`,

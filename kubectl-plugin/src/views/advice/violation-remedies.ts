@@ -340,7 +340,7 @@ export function describeDebugAccess(
       `kubectl debug cannot replace kubectl exec here: policy ${access.policy} denies busybox's shell in every container.`,
     ];
   const { namespace, podName, container } = target;
-  const words = [podName, '-n', namespace, '--image=busybox', `--target=${container}`];
+  const words = [podName, '-n', namespace, '--image=docker.io/library/busybox', `--target=${container}`];
   const advice =
     'Instead of kubectl exec, use a debug container. That needs permission to patch pods/ephemeralcontainers:';
   const debug = `${kubectlPrefix()} debug -it ${words.map(shellWord).join(' ')}`;
