@@ -1,8 +1,10 @@
 // The plan of `policy allow NAME --from-violations -A`, which allows each workload of a cluster policy the shell
 // commands that monitor mode has recorded for it.
 import { isDeepStrictEqual } from 'node:util';
+import { findSuspicions } from '@runtime-enforcer/api/advice/adviser';
 import { type BulkException, toException } from '@runtime-enforcer/api/advice/bulk-exceptions';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { Room } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { hasRoomForSignedEntries } from '@runtime-enforcer/api/policy/suggestions/signed-entries';
 import { MAX_SHELL_ENTRY_BYTES } from '@runtime-enforcer/api/shell/shell-entry';
@@ -15,6 +17,7 @@ import {
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { escapeLine, type Line } from '../../base/line.ts';
 import { type Note, printLine } from '../../base/terminal.ts';
@@ -22,7 +25,7 @@ import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { type Change, CLUSTER_POLICIES, clusterPolicyOf, objectAt } from '../../cluster/objects.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
-import { counted } from '../../output/named.ts';
+import { counted, shortList } from '../../output/named.ts';
 import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
 import { BULK_REASON, listBulkExceptions } from '../../views/exceptions/bulk-exceptions.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
@@ -32,6 +35,7 @@ import { adviseOnAllNamespaces } from '../../views/advice/shared-entries.ts';
 import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
 import { describeReach, warnOfLeftCommands } from '../../views/exceptions/left-commands.ts';
 import { settingsCommand } from '../../views/advice/violation-remedies.ts';
+import { mayBeAttack, nameWorkload } from '../../views/advice/violation-summary.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
@@ -87,7 +91,13 @@ export async function planBulkAllow(
     all = listAll({ omitsSignedEntries: true });
   const grants = all.filter(({ entries }) => entries.length > 0);
   notes.push(...toWarnings(describeDisplaced(copies)));
-  const closingNotes = describeLeft(all, copies, { namespace, reason });
+  const writtenFiles = namespaces.flatMap(({ policies }) =>
+    policies.filter(isCopy).flatMap((policy) => listWrittenFiles(policy, policies)),
+  );
+  const closingNotes = [
+    ...warnOfWrittenFiles(writtenFiles, namespace),
+    ...describeLeft(all, copies, { namespace, reason }),
+  ];
   if (forbidden.length > 0)
     notes.push({ warning: `you may not list ${forbidden.join(', ')}, so ${UNLISTED_COST}` });
   const change = toChange(grants, reason);
@@ -194,6 +204,25 @@ function adviseOnCopying(grants: readonly BulkException[], reason: string): Line
     settingsCommand(policy, container, settings, scope, reason),
   );
   return formatParagraphs([{ text, commands }]);
+}
+
+/** Lists the violated files that a container may have written, each with its workload, as in `/tmp/x in shop/web`. */
+function listWrittenFiles(policy: WorkloadPolicy, policies: readonly WorkloadPolicy[]): string[] {
+  const records = policy.status?.violations.filter(mayBeDropped) ?? [];
+  return findSuspicions({ policy, policies, nowMs: clusterNowMs() }, records)
+    .filter(mayBeAttack)
+    .map((each) => `${each.exec.executablePath || 'a file without a path'} in ${nameWorkload(each)}`);
+}
+
+function warnOfWrittenFiles(files: readonly string[], namespace: string | undefined): Note[] {
+  if (files.length === 0) return [];
+  const listing = `violations ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+  const names = shortList([...new Set(files)], listing);
+  return [
+    {
+      warning: `these files may be an attack, because a container may have written them. This command does not allow them: ${names}`,
+    },
+  ];
 }
 
 /** Returns the closing notes, which name the violations and shell commands that the command has not allowed. */

@@ -43,6 +43,7 @@ import {
   listAllowCommands,
   type StoredAdvice,
 } from '../../views/advice/next-steps.ts';
+import { nameWorkload } from '../../views/advice/violation-summary.ts';
 import { listNeighbours } from '../../views/pods/protection-facts.ts';
 import { isOfWorkload } from '../../views/workloads/workload-rows.ts';
 import { describeSuggestions, findShellSuggestions } from '../../views/advice/shell-suggestions.ts';
@@ -143,7 +144,7 @@ interface Resolution {
   readonly unresolved: readonly (string | Sentence)[];
   readonly hints: readonly string[];
   readonly notes: readonly Note[];
-  /** Warnings about the violations that the changes allow although they may be an attack. */
+  /** Warnings about the violations that may be an attack. */
   readonly suspicious: readonly string[];
 }
 
@@ -174,7 +175,7 @@ async function resolveViolations(
     hints: [...hints, ...describeImageScopes(execs, changes)],
     notes: adviseOnRest(outcomes, choice),
     unresolved: listObstacles(outcomes),
-    suspicious: outcomes.flatMap((each) => describeSuspicion(each) ?? []),
+    suspicious: [...new Set(outcomes.flatMap((each) => describeSuspicion(each) ?? []))],
   };
 }
 
@@ -205,10 +206,20 @@ function listObstacles(outcomes: readonly Outcome[]): Sentence[] {
   return [...new Map(sentences.map((each) => [each.text, each])).values()];
 }
 
+/** Returns a warning if the violation may be an attack. `violations` names the same violations as possible attacks. */
 function describeSuspicion({ step, applied }: Outcome): string | undefined {
-  const why = step.suspicion?.why ?? '';
-  if (applied?.kind === 'injection') return `${nameFile(step)} may be an attack: ${why}`;
-  return applied?.kind === 'suspectProgram' ? `${nameFile(step)}: ${why}` : undefined;
+  const { kind, why = '' } = step.suspicion ?? {};
+  if (applied?.kind === 'injection' || (applied !== undefined && kind === 'injection'))
+    return `${nameFile(step)} may be an attack: ${why}`;
+  if (kind === 'droppedProgram') {
+    const warning = `${nameFile(step)}: ${why}. This may be an attack in ${nameWorkload(step)}`;
+    return applied === undefined
+      ? warning
+      : `${warning}. This command allows the file, so make sure that the workload needs it`;
+  }
+  const isSuspect =
+    applied?.kind === 'suspectProgram' || (applied !== undefined && kind === 'startedBySuspect');
+  return isSuspect ? `${nameFile(step)}: ${why}` : undefined;
 }
 
 function nameFile({ exec }: StoredAdvice): string {
