@@ -49,7 +49,7 @@ it('leads a tool that runs with and without an option to protect mode', async ()
   expect(preview).toContain('may be an attack, seen once');
   expect(preview).toContain(REVIEW);
   expect(findCommands(preview, 'policy set')).toEqual([]);
-  expect((await findRow(cluster, 'web')).nextStep).toMatch(/^policy protect /);
+  expect((await findRow(cluster, 'web')).nextStep).toMatch(/^policy protect .* --dry-run$/);
 
   const { stderr } = await cluster.tryRun(ALLOW);
   expect(stderr).toMatchInlineSnapshot(`

@@ -1,9 +1,15 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { escapeLine } from '../base/line.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { selectorOf } from '../cluster/resource-names.ts';
+import {
+  type AbsentWorkload,
+  listAbsentNotes,
+  summarizeAbsentWorkloads,
+} from '../output/absent-workloads.ts';
 import { formatCsv } from '../output/csv.ts';
 import { inNamespace, shortList } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
@@ -18,13 +24,9 @@ import {
   type WorkloadState,
 } from '../output/workload-row.ts';
 import { fitWorkloadTable } from '../output/workload-table.ts';
-import { listWorkloadSteps } from '../plans/next-commands.ts';
+import { listAbsentSteps, listWorkloadSteps } from '../plans/next-commands.ts';
 import { withSteps } from '../plans/protect/readiness-steps.ts';
-import {
-  describeAbsentWorkloads,
-  fetchClusterPolicies,
-  listReadiness,
-} from '../views/workloads/listed-readiness.ts';
+import { fetchClusterPolicies, listReadiness } from '../views/workloads/listed-readiness.ts';
 import { fetchWorkloadFacts } from '../views/pods/protection-facts.ts';
 import { UNCHECKED_NOTE } from '../views/workloads/workload-rows.ts';
 import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/workloads/unlistable-workloads.ts';
@@ -63,15 +65,14 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   // for a workload whose readiness for protect mode is shown.
   const showsNote = ({ readiness }: ListedWorkload): boolean =>
     format?.kind !== 'table' || format.wide || readiness === undefined;
+  const absent: AbsentWorkload[] = [];
   const found = namespaces
     .flatMap((facts) => {
       const managed = facts.policies.filter((each) => managerOf(each) === policy);
       const names = [policy, ...managed.map(({ metadata }) => metadata.name)];
       const verdicts = withSteps(facts, listReadiness(facts, { clusterPolicies, forbidden }));
       const listed = listWorkloadSteps(facts, verdicts, selector);
-      if (showsAllMonitored)
-        for (const line of describeAbsentWorkloads(verdicts, listed))
-          terminal.note(escapeUnprintable(`note: ${line}`));
+      if (showsAllMonitored) absent.push(...listAbsentSteps(facts, verdicts, listed));
       return withUnlistableNotes(listed, facts.policies, showsNote).filter(
         (row) => policy === undefined || row.policies.some(({ name }) => names.includes(name)),
       );
@@ -89,6 +90,10 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
       ),
     );
   const headers = !options.flag('no-headers');
+  const width = format?.kind === 'table' && !format.wide ? terminal.screen?.widths.stdout : undefined;
+  const absentNotes =
+    width === undefined ? absent.flatMap(listAbsentNotes) : summarizeAbsentWorkloads(absent);
+  for (const line of absentNotes) terminal.note(escapeLine(line));
   if (format === undefined) terminal.write(formatCsv(rows, CSV_COLUMNS, { headers }));
   else {
     // Show the column OWN ALLOW-LIST only if a namespace-wide policy or a cluster policy applies to some workload.
@@ -101,8 +106,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
       columns.push(createMonitorEndColumn(now().getTime()));
     if (rows.some(({ readiness }) => readiness !== undefined)) columns.push(...READINESS_COLUMNS);
     if (rows.some(({ readiness }) => readiness?.step !== undefined)) columns.push(ADVICE_COLUMN);
-    const width = terminal.screen?.widths.stdout;
-    if (format.kind === 'table' && !format.wide && width !== undefined && rows.length > 0) {
+    if (width !== undefined && rows.length > 0) {
       const { text, hiddenTitles } = fitWorkloadTable(rows, columns, { headers, width });
       terminal.write(text);
       if (headers)

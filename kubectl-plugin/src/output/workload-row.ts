@@ -59,7 +59,7 @@ export interface ListedWorkload extends WorkloadRow {
   readonly violations: number | null;
   /**
    * The command for the workload's next step, or "" if there is no command to suggest. For a command of the plugin, the
-   * leading `kubectl runtime-enforcer` is left out.
+   * leading `kubectl runtime-enforcer` is left out. A command that could break a workload is only a preview.
    */
   readonly nextStep: string;
   /**
@@ -108,16 +108,20 @@ export const READINESS_COLUMNS: readonly Column<ListedWorkload>[] = [
   { title: 'REASON', wide: true, cell: ({ readiness }) => readiness?.reason ?? '' },
 ];
 
-/** The ADVICE column, which shows the sentences that lead up to the command in the NEXT STEP column. */
-export const ADVICE_COLUMN: Column<ListedWorkload> = {
-  title: 'ADVICE',
-  cell({ readiness }) {
-    const advice = readiness?.step?.advice ?? [];
-    const last = advice.findIndex(({ commands }) => commands !== undefined);
-    const texts = advice.slice(0, last + 1).map(({ text }) => text);
-    return texts.join(' ').replace(/:$/, ': see NEXT STEP');
-  },
-};
+export const ADVICE_COLUMN: Column<ListedWorkload> = { title: 'ADVICE', cell: describeAdvice };
+
+/** Returns the sentences that lead up to the command in the NEXT STEP column. */
+export function describeAdvice({
+  readiness,
+  nextStep,
+}: Pick<ListedWorkload, 'readiness' | 'nextStep'>): string {
+  const advice = readiness?.step?.advice ?? [];
+  const last = advice.findIndex(({ commands }) => commands !== undefined);
+  const texts = advice.slice(0, last + 1).map(({ text }) => text);
+  const isPreview =
+    nextStep.endsWith(' --dry-run') && advice[last]?.commands?.[0]?.endsWith(nextStep) !== true;
+  return texts.join(' ').replace(/:$/, isPreview ? ': run NEXT STEP without --dry-run' : ': see NEXT STEP');
+}
 
 /**
  * The columns of `workloads -o csv`. Programs read this output, so the state `unknown` keeps that released name instead

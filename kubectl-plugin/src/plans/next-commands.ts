@@ -1,15 +1,14 @@
 // Builds the list of workloads that the command `workloads` and the browser page show. For each workload, it suggests
-// the next command on the way to protect mode.
+// the next command on the way to protect mode. safe-steps.ts replaces a command that could break a workload.
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { statusErrorOf } from '../cluster/objects.ts';
-import { withoutPluginName } from '../base/programs.ts';
-import { formatClusterCommand } from '../output/shell-word.ts';
+import type { AbsentWorkload } from '../output/absent-workloads.ts';
 import type { ListedWorkload } from '../output/workload-row.ts';
 import { describeCommit, findReplacement } from '../views/workloads/binding-step.ts';
-import type { NamedReadiness } from '../views/workloads/listed-readiness.ts';
+import { listAbsentWorkloads, type NamedReadiness } from '../views/workloads/listed-readiness.ts';
 import {
   describeWorkloads,
   distinctViolations,
@@ -17,7 +16,6 @@ import {
   type WorkloadFacts,
   workloadOfViolation,
 } from '../views/workloads/workload-rows.ts';
-import { toReadyAfterWords } from './protect/readiness-steps.ts';
 import {
   commandFor,
   findBinding,
@@ -29,6 +27,7 @@ import {
   reviewCommand,
   violationsCommand,
 } from './protect/workload-steps.ts';
+import { SafeSteps, toPreviewWords } from './safe-steps.ts';
 
 /** Lists the workloads of a namespace by name, each with its number of violations and the command to run next. */
 export function listWorkloadSteps(
@@ -40,7 +39,9 @@ export function listWorkloadSteps(
     workloadOfViolation(record),
   );
   const verdictsByKey = new Map(verdicts.map((each) => [each.key, each]));
-  return describeWorkloads(facts)
+  const workloads = describeWorkloads(facts);
+  const safeSteps = new SafeSteps(facts, workloads, verdicts);
+  return workloads
     .filter((each) => isSelected(each, selector))
     .map((workload) => {
       const { row, policies } = workload;
@@ -49,15 +50,35 @@ export function listWorkloadSteps(
       const verdict = verdictsByKey.get(`${row.kind}/${row.name}`);
       const command = findNextCommand(workload, violations, verdict);
       const inGit = command[0] === 'export' ? describeNextCommit(workload) : undefined;
-      const note = [row.note, inGit ?? ''].filter((each) => each !== '').join('; ');
-      const listed = {
-        ...row,
-        note,
-        violations,
-        nextStep: findStepCommand(verdict) ?? formatClusterCommand(command),
-      };
+      const toNote = (last?: string): string => [row.note, inGit, last].filter(Boolean).join('; ');
+      if (verdict?.readiness.step !== undefined) {
+        const { command: nextStep, step } = safeSteps.ofReadiness(verdict, verdict.readiness.step);
+        return { ...row, note: toNote(), violations, nextStep, readiness: { ...verdict.readiness, step } };
+      }
+      const safe = safeSteps.ofCommand(command, workload, verdict);
+      const listed = { ...row, note: toNote(safe.note), violations, nextStep: safe.command };
       return verdict === undefined ? listed : { ...listed, readiness: verdict.readiness };
     });
+}
+
+/**
+ * Lists the workloads that `protect --ready-after` keeps in monitor mode but that `rows` lacks, such as a finished Job.
+ * Each has the command to run next.
+ */
+export function listAbsentSteps(
+  facts: WorkloadFacts,
+  verdicts: readonly NamedReadiness[],
+  rows: readonly ListedWorkload[],
+): AbsentWorkload[] {
+  const absent = listAbsentWorkloads(verdicts, rows);
+  if (absent.length === 0) return [];
+  const safeSteps = new SafeSteps(facts, describeWorkloads(facts), verdicts);
+  return absent.map((verdict) => {
+    const { title, readiness } = verdict;
+    if (readiness.step === undefined) return { title, readiness, nextStep: '' };
+    const { command, step } = safeSteps.ofReadiness(verdict, readiness.step);
+    return { title, readiness: { ...readiness, step }, nextStep: command };
+  });
 }
 
 function describeNextCommit({ row, object, intended }: WorkloadDetails): string | undefined {
@@ -66,8 +87,8 @@ function describeNextCommit({ row, object, intended }: WorkloadDetails): string 
 }
 
 /**
- * Returns the arguments of the command that `workloads` suggests in its column NEXT STEP, or an empty list. The caller
- * uses the result of {@link findStepCommand} instead, if there is one.
+ * Returns the arguments of the command that brings a workload closer to protect mode, or an empty list. The caller
+ * ignores the result if the workload has its own step from `protect --ready-after`.
  * @param violations the number of the workload's violations, or null if they cannot be read
  */
 function findNextCommand(
@@ -81,7 +102,7 @@ function findNextCommand(
   if (state === 'notEnforceable' || state === 'unknown') return findCauseCommand(workload);
   const missed = findMissedPods(workload);
   if (missed !== undefined && missed.length > 0) return findReplacement(row, workload.object, missed) ?? [];
-  if (verdict?.readiness.isWaiting === true && violations === 0) return toPreviewWords(verdict);
+  if (verdict?.readiness.isWaiting === true && violations === 0) return toPreviewWords(verdict.policy);
   if (violations !== 0) return violationsCommand(row);
   // Suggest promoting the workload's proposal in two cases: no policy checks the workload yet, or a policy already
   // protects it but has no allow-list for it. If a policy only monitors the workload, switching that policy to protect
@@ -93,21 +114,6 @@ function findNextCommand(
   }
   if (state === 'withoutPolicy' || state === 'learning') return ['protect', 'namespace', namespace];
   return findSwitchCommand(workload);
-}
-
-/**
- * Returns the command to suggest for a workload that `protect --ready-after` has left in monitor mode. Sometimes no
- * command can make the workload ready, for example because only time must pass. The suggestion is then a dry run of
- * `protect --ready-after`.
- */
-function findStepCommand(verdict: NamedReadiness | undefined): string | undefined {
-  if (verdict?.readiness.step === undefined) return undefined;
-  const [command] = verdict.readiness.step.advice.flatMap(({ commands = [] }) => commands);
-  return command === undefined ? formatClusterCommand(toPreviewWords(verdict)) : withoutPluginName(command);
-}
-
-function toPreviewWords({ policy }: NamedReadiness): string[] {
-  return [...toReadyAfterWords(policy), '--dry-run'];
 }
 
 /**

@@ -44,7 +44,8 @@ async function followSteps(
       ...commands,
     ])
       expect(preview).toContain(line);
-    if (commands[0] !== undefined) expect(nextStep).toBe(commands[0].replace(PLUGIN, ''));
+    const ending = step.kind === 'protect' ? ' --dry-run' : '';
+    if (commands[0] !== undefined) expect(nextStep).toBe(commands[0].replace(PLUGIN, '') + ending);
 
     taken.push(`${step.kind}: ${[...texts, ...commands].join(' ')}`);
     if (step.kind === 'date') {

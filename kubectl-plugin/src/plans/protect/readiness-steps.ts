@@ -1,6 +1,7 @@
 // Describes the next step for each workload that stays in monitor mode until it is ready. `chooseStep` in lib/api
 // decides the step. The preview of `protect --ready-after`, `workloads` and the browser page all show this advice.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { scopeKey } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { chooseStep, type ProtectCause } from '@runtime-enforcer/api/status/workloads/readiness-step';
@@ -16,13 +17,13 @@ import { findReplacement } from '../../views/workloads/binding-step.ts';
 import type { NamedReadiness } from '../../views/workloads/listed-readiness.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
 import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
-import type { ReadyAfter, StillMonitored } from './gradual-protection.ts';
+import { planGradualRun, type ReadyAfter, type StillMonitored } from './gradual-protection.ts';
 import { type AllowFacts, ReadinessAdvice } from './readiness-advice.ts';
 
 /**
  * The value of `--ready-after` that the manual uses. Advice assumes it, because the user's last value is not stored.
  */
-const USUAL_READY_AFTER: ReadyAfter = { text: '7d', ms: 7 * 86_400_000 };
+export const USUAL_READY_AFTER: ReadyAfter = { text: '7d', ms: 7 * 86_400_000 };
 const MINUTE_MS = 60_000;
 const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
   acknowledged:
@@ -103,6 +104,11 @@ export function describeStep(
         `The readiness of the workload can be checked once a new pod has ${judged.workload.kind === 'CronJob' ? 'succeeded' : 'started'}.`,
       );
     case 'check':
+      if (step.cause === 'unreachableNode')
+        return saying(
+          'A node is unreachable, and may hold violations of this workload that were never reported. The workload cannot become ready until you start that node again or delete it. To see which node it is:',
+          [toCommand(['doctor'])],
+        );
       return saying(
         'The nodes have not yet confirmed the current rules for this workload. After a change of the policy, that takes a few seconds. If it takes longer, check the nodes and the controller:',
         [toCommand(['doctor'])],
@@ -160,31 +166,49 @@ export function withSteps(facts: AllowFacts, verdicts: readonly NamedReadiness[]
   const holders = [...steps].filter(
     ([{ judged }, { kind }]) => kind !== 'round' && judged.waiting.every(({ image }) => image !== undefined),
   );
+  const advanced = findAdvanced(steps);
   return verdicts.map((each) => {
-    let step = steps.get(each);
-    if (step !== undefined && each.judged.verdict === 'ready') {
-      // This workload is ready, but an exception for its image may keep it in monitor mode for the sake of another
-      // workload (`held`). In that case, show what to do for the other workload. Do so even if this workload would only
-      // have to wait until some date, because it cannot be protected on that date unless the other workload is ready.
-      const isDue = step.kind === 'round';
-      const held = holders.find(
-        ([{ judged }]) =>
-          (isDue || judged.verdict !== 'ready') &&
-          judged.waiting.some((one) => each.judged.waiting.includes(one)),
-      );
-      if (held !== undefined)
-        step = {
-          ...held[1],
-          advice: [
-            {
-              text: `The workload stays in monitor mode because it shares an image with ${held[0].title}, and one exception keeps all pods with that image in monitor mode. The following advice is for that other workload.`,
-            },
-            ...held[1].advice,
-          ],
-        };
-    }
-    return step === undefined ? each : { ...each, readiness: { ...each.readiness, step } };
+    const step = steps.get(each);
+    if (step === undefined) return each;
+    const own = { ...each, readiness: { ...each.readiness, step } };
+    if (each.judged.verdict !== 'ready' || advanced.has(each)) return own;
+    // This workload is ready, but an exception for its image may keep it in monitor mode for the sake of another
+    // workload (`held`). In that case, show what to do for the other workload. Do so even if this workload would only
+    // have to wait until some date, because it cannot be protected on that date unless the other workload is ready.
+    const isDue = step.kind === 'round';
+    const held = holders.find(
+      ([{ judged }]) =>
+        (isDue || judged.verdict !== 'ready') &&
+        judged.waiting.some((one) => each.judged.waiting.includes(one)),
+    );
+    if (held === undefined) return own;
+    const [other, { kind, advice }] = held;
+    const text = `The workload stays in monitor mode because it shares an image with ${other.title}, and one exception keeps all pods with that image in monitor mode. The following advice is for that other workload.`;
+    const readiness = { ...each.readiness, step: { kind, advice: [{ text }, ...advice] } };
+    return { ...each, readiness, stepKey: other.key };
   });
+}
+
+/**
+ * Returns the ready workloads for which `protect --ready-after` would now remove at least one exception. For example,
+ * the command protects the main container of a workload even if its sidecar must stay in monitor mode.
+ */
+function findAdvanced(steps: ReadonlyMap<NamedReadiness, ListedStep>): ReadonlySet<NamedReadiness> {
+  const advanced = new Set<NamedReadiness>();
+  for (const own of Map.groupBy(steps, ([{ policy }]) => policy).values()) {
+    // `judged.verdict` ignores the time of `--ready-after`. Only the step `round` shows that this time has passed too.
+    const checks = own.map(([{ judged }, { kind }]): WorkloadCheck => ({
+      ...judged,
+      verdict: kind === 'round' ? 'ready' : 'cannotBeJudged',
+    }));
+    const { ended } = planGradualRun(checks, new Set());
+    for (const [each, { kind }] of own) {
+      const { namespace, waiting } = each.judged;
+      const losesException = waiting.some((exception) => ended.has(scopeKey({ ...exception, namespace })));
+      if (kind === 'round' && losesException) advanced.add(each);
+    }
+  }
+  return advanced;
 }
 
 export function toReadyAfterWords(policy: WorkloadPolicy, { text } = USUAL_READY_AFTER): string[] {

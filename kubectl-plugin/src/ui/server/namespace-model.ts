@@ -12,16 +12,13 @@ import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { type CheckedContainers, listCheckedContainers } from '../../views/exceptions/exception-coverage.ts';
 import { isFinished } from '../../base/kube-types.ts';
 import { withSteps } from '../../plans/protect/readiness-steps.ts';
-import {
-  describeAbsentWorkloads,
-  listReadiness,
-  type ReadinessContext,
-} from '../../views/workloads/listed-readiness.ts';
+import { listReadiness, type ReadinessContext } from '../../views/workloads/listed-readiness.ts';
 import { withUnlistableNotes } from '../../views/workloads/unlistable-workloads.ts';
 import { ownersIn } from '../../views/workloads/workload-pods.ts';
 import { countPodsByPolicy } from '../../views/pods/pod-protection.ts';
 import { podStatesIn, type WorkloadFacts } from '../../views/workloads/workload-rows.ts';
-import { listWorkloadSteps } from '../../plans/next-commands.ts';
+import { describeAbsentWorkload } from '../../output/absent-workloads.ts';
+import { listAbsentSteps, listWorkloadSteps } from '../../plans/next-commands.ts';
 import {
   type ListedWorkload,
   STATES,
@@ -96,7 +93,7 @@ export function toNamespaceModel(stored: NamespaceContents, context: ReadinessCo
   return {
     ...contents,
     rows,
-    absentWaiting: describeAbsentWorkloads(verdicts, rows),
+    absentWaiting: listAbsentSteps(contents, verdicts, rows).map(describeAbsentWorkload),
     counts: countStates(rows),
     /**
      * The policies that apply to a pod even if its label does not name them: the cluster policy, and the namespace's

@@ -10,7 +10,7 @@ import { describeGap } from '@runtime-enforcer/api/status/violations/evidence-ga
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { CLUSTER_POLICIES, clusterPolicyOf, listObjects, statusErrorOf } from '../../cluster/objects.ts';
-import { describeReadiness, formatStep, type ListedReadiness } from '../../output/readiness.ts';
+import type { ListedReadiness } from '../../output/readiness.ts';
 import type { WorkloadRow } from '../../output/workload-row.ts';
 import { isParsed, orError } from '../pods/protection-facts.ts';
 import type { WorkloadKey } from './workload-pods.ts';
@@ -32,8 +32,15 @@ export interface NamedReadiness {
    */
   readonly title: string;
   readonly policy: WorkloadPolicy;
+  /**
+   * Whether `policy` is the copy of a cluster policy that is not known to be in protect mode. The mode of the copy does
+   * not show that, because an exception can give one namespace another mode.
+   */
+  readonly isClusterPolicyMonitoring: boolean;
   readonly judged: WorkloadCheck;
   readonly readiness: ListedReadiness;
+  /** Set if `readiness.step` is the step of this other workload, which shares an image with the workload. */
+  readonly stepKey?: WorkloadKey;
 }
 
 /** Reads the cluster policies that the plugin can parse. The list is empty if the user may not list them. */
@@ -68,26 +75,13 @@ export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): 
   return [...byTitle.values()];
 }
 
-/**
- * Returns a line for each workload that `--ready-after` keeps in monitor mode but that the table does not list, such as
- * a finished Job. The caller must escape unprintable characters before printing.
- */
-export function describeAbsentWorkloads(
+/** Returns the workloads that `--ready-after` keeps in monitor mode but that `rows` lacks, such as a finished Job. */
+export function listAbsentWorkloads(
   verdicts: readonly NamedReadiness[],
   rows: readonly WorkloadRow[],
-): string[] {
+): NamedReadiness[] {
   const listed = new Set(rows.map(({ kind, name }) => `${kind}/${name}`));
-  return verdicts
-    .filter(({ key, readiness }) => readiness.isWaiting && !listed.has(key))
-    .map(({ title, readiness }) =>
-      [
-        `${title} (no running pod) ${describeReadiness(readiness)}`,
-        readiness.reason,
-        formatStep(readiness.step),
-      ]
-        .filter(Boolean)
-        .join('; '),
-    );
+  return verdicts.filter(({ key, readiness }) => readiness.isWaiting && !listed.has(key));
 }
 
 function judgeUnder(
@@ -114,6 +108,7 @@ function judgeUnder(
     key: judged.key,
     title: judged.title,
     policy,
+    isClusterPolicyMonitoring: manager !== undefined && source?.spec.mode !== 'protect',
     judged,
     readiness: toListed(judged, unread),
   }));

@@ -21,7 +21,8 @@ const LEAST_START_MS = 600_000;
  * - `youngRun`: each one-off pod may end before it has been monitored for long enough.
  * - `runUnderWay`: a CronJob has a running Job, so its status does not show when its last successful Job began.
  * - `notEnforced`: the workload's node does not check its execs.
- * - `unreachableNode`: the workload has or had a pod on a node that Kubernetes cannot reach.
+ * - `unreachableNode`: the workload has or had a pod on a node that Kubernetes cannot reach, and the required
+ *   monitoring time has passed.
  */
 export type ProtectCause =
   | 'acknowledged'
@@ -46,7 +47,8 @@ export type ProtectCause =
  * - `protect`: decide whether to protect the workload although it is not ready.
  */
 export type ReadinessStep =
-  | { readonly kind: 'round' | 'grant' | 'restart' | 'start' | 'check' }
+  | { readonly kind: 'round' | 'grant' | 'restart' | 'start' }
+  | { readonly kind: 'check'; readonly cause?: 'unreachableNode' }
   | {
       readonly kind: 'date';
       readonly atMs: number;
@@ -82,7 +84,7 @@ export function chooseStep(readiness: Readiness, facts: StepFacts): ReadinessSte
   const { denied, problem, observation } = readiness;
   const { gap, sinceMs, lastStartMs } = observation;
   if (denied.length > 0) return chooseForDenials(readiness, facts);
-  if (dependsOnUnreachableNode(readiness)) return { kind: 'protect', cause: 'unreachableNode' };
+  if (dependsOnUnreachableNode(readiness)) return chooseForUnreachableNode(readiness, facts);
   if (problem?.kind === 'startedUnchecked') return chooseStart(readiness, facts);
   if (problem?.kind === 'unsupported' || problem?.kind === 'deselected')
     return { kind: 'protect', cause: 'notEnforced' };
@@ -133,8 +135,17 @@ function dependsOnUnreachableNode({ problem, observation }: Readiness): boolean 
   return problems.some((each) => each?.kind === 'notConfirmed' && each.isUnreachable === true);
 }
 
+/**
+ * Protecting the workload anyway is suggested only after it has been monitored for the required time. Until then, its
+ * pods on the other nodes may still run a task that no violation has shown yet.
+ */
+function chooseForUnreachableNode({ observation }: Readiness, facts: StepFacts): ReadinessStep {
+  const hasWaited = observation.sinceMs + facts.leastObservedMs <= facts.nowMs;
+  return { kind: hasWaited ? 'protect' : 'check', cause: 'unreachableNode' };
+}
+
 function chooseStart(readiness: Readiness, facts: StepFacts): ReadinessStep {
-  if (dependsOnUnreachableNode(readiness)) return { kind: 'protect', cause: 'unreachableNode' };
+  if (dependsOnUnreachableNode(readiness)) return chooseForUnreachableNode(readiness, facts);
   const { observation } = readiness;
   const { pods, newPods, sinceMs, lastStartMs } = observation;
   const { kind, naming, leastObservedMs, nowMs } = facts;

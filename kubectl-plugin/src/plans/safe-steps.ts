@@ -1,0 +1,170 @@
+// Decides whether `workloads` may suggest a command as it is. People and scripts run the column NEXT STEP without
+// reading anything else, so a command that could break a workload is replaced by one that changes nothing. The decision
+// uses only the objects that `workloads` has already read.
+import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { pluginPrefix, withoutPluginName } from '../base/programs.ts';
+import { statusErrorOf } from '../cluster/objects.ts';
+import type { ListedStep } from '../output/readiness.ts';
+import { formatClusterCommand, shellWord } from '../output/shell-word.ts';
+import { DenialForecast, type ForecastDenial } from '../views/workloads/denial-forecast.ts';
+import type { NamedReadiness } from '../views/workloads/listed-readiness.ts';
+import type { WorkloadDetails, WorkloadFacts } from '../views/workloads/workload-rows.ts';
+import { toReadyAfterWords, USUAL_READY_AFTER } from './protect/readiness-steps.ts';
+import { findMissedPods, reviewCommand, violationsCommand } from './protect/workload-steps.ts';
+
+const DRY_RUN = '--dry-run';
+
+export interface SafeStep {
+  /** The command for the column NEXT STEP, or "" if there is none. */
+  readonly command: string;
+  /** Names the recorded exec because of which the suggested command was replaced. It can quote a tenant's path. */
+  readonly note?: string;
+}
+
+/** The next step of a workload that `protect --ready-after` has left in monitor mode. */
+export interface SafeReadinessStep {
+  readonly command: string;
+  /** The advice that belongs to `command`. */
+  readonly step: ListedStep;
+}
+
+/** Chooses the commands that the workloads of one namespace get as their next steps. */
+export class SafeSteps {
+  readonly #facts: WorkloadFacts;
+  readonly #workloads: readonly WorkloadDetails[];
+  readonly #forecast: DenialForecast;
+  /** The policies that would deny, in protect mode, a program which the pod spec of a workload starts. */
+  readonly #denyingSpecs: ReadonlySet<WorkloadPolicy>;
+
+  constructor(
+    facts: WorkloadFacts,
+    workloads: readonly WorkloadDetails[],
+    verdicts: readonly NamedReadiness[],
+  ) {
+    this.#facts = facts;
+    this.#workloads = workloads;
+    this.#forecast = new DenialForecast(facts, workloads);
+    const denied = verdicts.filter(
+      ({ judged, readiness }) =>
+        !readiness.isWaiting && judged.denied.some(({ source }) => source === 'spec' || source === 'host'),
+    );
+    this.#denyingSpecs = new Set(denied.map(({ policy }) => policy));
+  }
+
+  /**
+   * Returns the next step for a workload that `protect --ready-after` has left in monitor mode. That is usually the
+   * first command of `step`. If the advice has no command, for example because only time must pass, the next step is a
+   * preview of `protect --ready-after`.
+   */
+  ofReadiness(verdict: NamedReadiness, step: ListedStep): SafeReadinessStep {
+    const [advised] = step.advice.flatMap(({ commands = [] }) => commands);
+    if (advised === undefined) return { command: formatClusterCommand(toPreviewWords(verdict.policy)), step };
+    const command = withoutPluginName(advised);
+    if (step.kind === 'protect' || (step.kind === 'round' && verdict.isClusterPolicyMonitoring))
+      return { command: `${command} ${DRY_RUN}`, step };
+    if (step.kind !== 'restart') return { command, step };
+
+    const key = verdict.stepKey ?? verdict.key;
+    const restarted = this.#workloads.find(({ row }) => `${row.kind}/${row.name}` === key);
+    const denial = restarted && this.#forecastRestart(restarted);
+    if (restarted === undefined || denial === undefined) return { command, step };
+    const words = toEvidenceWords(restarted, denial);
+    const warning = {
+      text: `The workload must start a new pod before it can become ready for protect mode, but ${describeInNewPod(denial)}. Check that program before you restart the workload:`,
+      commands: [[pluginPrefix(), ...words.map(shellWord)].join(' ')],
+    };
+    // The last paragraph suggests the restart. An earlier paragraph says that the advice is for another workload.
+    const advice = [...step.advice.slice(0, -1), warning];
+    return { command: formatClusterCommand(words), step: { ...step, advice } };
+  }
+
+  /**
+   * Returns the next step for any other workload.
+   * @param words the arguments of the command that would bring the workload closer to protect mode
+   */
+  ofCommand(
+    words: readonly string[],
+    workload: WorkloadDetails,
+    verdict: NamedReadiness | undefined,
+  ): SafeStep {
+    const [command, operand, name] = words;
+    if (command === 'kubectl') {
+      const denial = this.#forecastRestart(workload);
+      return denial ? toStep(toEvidenceWords(workload, denial), describeInNewPod(denial)) : toStep(words);
+    }
+    if (command === 'bind') return this.#ofRollout(words, workload, name);
+    if (command === 'policy' && operand === 'protect') return this.#ofSwitch(words, name, verdict);
+    if (command !== 'protect' || words.includes(DRY_RUN)) return toStep(words);
+    if (operand === 'cluster') return this.#ofClusterSwitch(words);
+    if (operand === 'namespace') return toStep(words);
+    // The command is `protect WORKLOAD`. With `--mode protect`, it switches the workload's own policy. Without that
+    // option, it binds the workload to a policy in monitor mode, which replaces the pods.
+    if (words.includes('--mode')) return this.#ofSwitch(words, workload.own?.metadata.name, verdict);
+    return this.#ofRollout(words, workload, workload.intended?.metadata.name);
+  }
+
+  /**
+   * A cluster policy also applies in namespaces that `workloads` may not have read, so the command that switches it or
+   * adopts its trial is always a preview. The preview is that of `--ready-after`, which is the safer way to switch,
+   * unless there is a trial. `--ready-after` refuses a policy with a trial.
+   */
+  #ofClusterSwitch(words: readonly string[]): SafeStep {
+    const { clusterWide, clusterTrial } = summarizePolicies(this.#facts.policies);
+    if (clusterWide === undefined || clusterTrial !== undefined) return toStep([...words, DRY_RUN]);
+    return toStep(toPreviewWords(clusterWide));
+  }
+
+  /** Checks a command that switches the policy `name` of this namespace to protect mode. */
+  #ofSwitch(
+    words: readonly string[],
+    name: string | undefined,
+    verdict: NamedReadiness | undefined,
+  ): SafeStep {
+    const preview = [...words, DRY_RUN];
+    const policy = this.#facts.policies.find(({ metadata }) => metadata.name === name);
+    if (policy === undefined || !isReadable(policy) || statusErrorOf(policy) !== undefined)
+      return toStep(preview);
+    const denial = this.#forecast.afterSwitch(policy);
+    if (denial === undefined && !this.#denyingSpecs.has(policy)) return toStep(words);
+    // `--ready-after` protects this workload, and leaves the workloads that are not ready in monitor mode.
+    if (policy.spec.binding.allPods === true && isReadyForUsualTime(verdict))
+      return toStep(toReadyAfterWords(policy));
+    return toStep(preview, denial && `in protect mode, policy ${denial.policy} would deny ${denial.path}`);
+  }
+
+  /** Checks a command that replaces the workload's pods by pods that name the policy `name` in their label. */
+  #ofRollout(words: readonly string[], workload: WorkloadDetails, name: string | undefined): SafeStep {
+    const denial = this.#forecast.inNewPod(workload, name);
+    return denial ? toStep([...words, DRY_RUN], describeInNewPod(denial)) : toStep(words);
+  }
+
+  #forecastRestart(workload: WorkloadDetails): ForecastDenial | undefined {
+    const isAutoBound = findMissedPods(workload) !== undefined;
+    return this.#forecast.inNewPod(workload, isAutoBound ? workload.intended?.metadata.name : undefined);
+  }
+}
+
+/** Returns the arguments of the command that previews `protect --ready-after` for a policy. */
+export function toPreviewWords(policy: WorkloadPolicy): string[] {
+  return [...toReadyAfterWords(policy), DRY_RUN];
+}
+
+function toStep(words: readonly string[], note?: string): SafeStep {
+  const command = formatClusterCommand(words);
+  return note === undefined ? { command } : { command, note };
+}
+
+function isReadyForUsualTime(verdict: NamedReadiness | undefined): boolean {
+  return verdict?.readiness.verdict === 'ready' && verdict.judged.observedMs >= USUAL_READY_AFTER.ms;
+}
+
+/** Returns the command that shows the exec. `violations` would not list an exec that only learning has recorded. */
+function toEvidenceWords({ row }: WorkloadDetails, { source }: ForecastDenial): readonly string[] {
+  return source === 'violation' ? violationsCommand(row) : reviewCommand(row);
+}
+
+function describeInNewPod({ policy, path }: ForecastDenial): string {
+  return `policy ${policy} would deny ${path} in a new pod`;
+}

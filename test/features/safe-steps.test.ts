@@ -1,0 +1,263 @@
+// A user may run each NEXT STEP of `workloads` without reading anything else. No such step breaks a workload.
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { describe, expect, it } from 'vitest';
+import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
+import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import { MESH_LABEL, MESH_SIDECAR } from '../harness/memory-cluster/workload-objects.ts';
+import { listWaiting, MINER, monitor, pass, shell, type Start, startRecording } from './rounds/scene.ts';
+
+const ROUND = 'protect cluster --name only-images --mode protect --ready-after 7d';
+const VIOLATIONS = 'violations --workload deployment/web -n shop';
+const RESTART = 'kubectl rollout restart deployment/web -n shop';
+const SETUP = shell('sh /tmp/setup.sh');
+const TOOL: Start = ['/data/tool', { fileState: 'Volume' }];
+const ONLY_IMAGES = { defaultRules: { executables: { imageFiles: 'All', drift: 'Deny' } } };
+
+async function findRow(cluster: MemoryCluster, name: string): Promise<ListedWorkload> {
+  await cluster.untilQuiet();
+  const rows = JSON.parse((await cluster.tryRun('workloads -A -o json')).stdout) as ListedWorkload[];
+  return rows.find((row) => row.name === name) ?? expect.fail(`no workload ${name}`);
+}
+
+/** Runs the workload's step as a script would, and returns the step. */
+async function takeStep(cluster: MemoryCluster, name: string): Promise<string> {
+  const { nextStep } = await findRow(cluster, name);
+  await cluster.run(nextStep);
+  await cluster.untilQuiet();
+  return nextStep;
+}
+
+async function applyPolicy(cluster: MemoryCluster, name: string, spec: object): Promise<void> {
+  await cluster.apply({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name }, spec });
+  await cluster.untilQuiet();
+}
+
+describe('a cluster policy', () => {
+  it('is not switched by the step of a ready workload', async () => {
+    const cluster = await startRecording();
+    await cluster.deploy('quiet');
+    const web = await cluster.deploy('web', { namespace: 'bank' });
+    web.exec(...shell('date'));
+    await pass(cluster, '7d');
+    expect(await takeStep(cluster, 'quiet')).toBe(`${ROUND} --dry-run`);
+    expect(web.exec(...shell('date'))).toBe('reported');
+  });
+
+  it('is not switched again after an emergency, although a workload has become ready since', async () => {
+    const cluster = await startRecording();
+    const web = await cluster.deploy('web');
+    await cluster.run(ROUND);
+    await cluster.run('unprotect cluster --mode monitor');
+    await pass(cluster, '8d');
+    expect(await takeStep(cluster, 'web')).toBe(`${ROUND} --dry-run`);
+    expect(web.exec(...MINER)).toBe('reported');
+  });
+
+  it('does not adopt its trial because of the step of a workload without violations', async () => {
+    const cluster = await startCluster();
+    await cluster.deploy('quiet');
+    const web = await cluster.deploy('web', { namespace: 'bank' });
+    await cluster.run('protect cluster --mode protect');
+    await cluster.run('protect cluster --restrict');
+    web.exec(...shell('date'));
+    expect(await takeStep(cluster, 'quiet')).toBe(
+      'protect cluster --name only-images --mode protect --dry-run',
+    );
+    expect(web.exec(...shell('date'))).toBe('reported');
+  });
+});
+
+describe('a workload that stays in monitor mode until it is ready', () => {
+  it('gets a preview of the command that protects it anyway', async () => {
+    const cluster = await startRecording();
+    const web = await cluster.deploy('web');
+    web.exec(...SETUP);
+    await pass(cluster, '7d');
+    await cluster.run(ROUND);
+    expect(await takeStep(cluster, 'web')).toBe(
+      'policy protect cwp/only-images --workload deployment/web -n shop --dry-run',
+    );
+    expect(web.exec(...SETUP)).toBe('reported');
+    expect(await cluster.run('workloads')).toMatch(
+      /anyway, which denies .*: run NEXT STEP without --dry-run\n/,
+    );
+  });
+
+  it('gets the command that protects its main container, although its sidecar must wait for another workload', async () => {
+    const cluster = await startRecording();
+    const labels = { [MESH_LABEL]: 'true' };
+    const web = await cluster.deploy('web', { labels });
+    const job = await cluster.deploy('import', { kind: 'Job', labels });
+    job.exec(...shell('sh /tmp/setup.sh', { container: MESH_SIDECAR.name }));
+    await cluster.untilQuiet();
+    await cluster.run(ROUND);
+    await pass(cluster, '8d');
+    expect(await takeStep(cluster, 'web')).toBe(ROUND);
+    expect(web.exec(...MINER)).toBe('denied');
+    expect((await findRow(cluster, 'web')).nextStep).toMatch(/^policy protect .* --dry-run$/);
+  });
+
+  it('is not restarted while another policy would deny what its pod ran at the start', async () => {
+    const cluster = await startCluster();
+    const web = await cluster.deploy('web');
+    await applyPolicy(cluster, 'all', {
+      mode: 'monitor',
+      binding: { allPods: true },
+      defaultRules: { executables: { imageFiles: 'All', denied: ['/usr/bin/curl'] } },
+    });
+    web.exec('/usr/bin/curl');
+    await cluster.run('policy protect all');
+    await monitor(cluster);
+    await cluster.run(ROUND);
+    const row = await findRow(cluster, 'web');
+    expect(row.nextStep).toBe(VIOLATIONS);
+    expect(row.readiness?.step?.advice[0]?.text).toContain(
+      'policy all would deny /usr/bin/curl in a new pod',
+    );
+
+    await cluster.run('policy ack all --all --reason removed');
+    expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
+  });
+
+  it('gets doctor while its node is unreachable, until it has been monitored for seven days', async () => {
+    const cluster = await startRecording();
+    const logs = await cluster.deploy('logs', { kind: 'DaemonSet' });
+    await pass(cluster, '1h');
+    await cluster.run(ROUND);
+    cluster.nodes[1].lose();
+    await cluster.advance('7m');
+    const stepOfLogs = async (): Promise<string | undefined> => {
+      const rows = JSON.parse((await cluster.tryRun('workloads -o json')).stdout) as ListedWorkload[];
+      return rows.find(({ name }) => name === logs.name)?.nextStep;
+    };
+    expect(await stepOfLogs()).toBe('doctor');
+    const preview = await cluster.tryRun(`${ROUND} --dry-run`);
+    expect(preview.stdout + preview.stderr).not.toContain('runtime-enforcer policy protect');
+
+    await cluster.skip('7d');
+    await cluster.advance('7m');
+    expect(await stepOfLogs()).toBe(
+      'policy protect cwp/only-images --workload daemonset/logs -n shop --dry-run',
+    );
+  });
+});
+
+describe('a policy for a whole namespace', () => {
+  const SWITCH = 'policy protect only-images -n shop';
+
+  async function startNamespace() {
+    const cluster = await startCluster();
+    await monitor(cluster, 'namespace shop');
+    const [quiet, web] = [await cluster.deploy('quiet'), await cluster.deploy('web')];
+    await cluster.advance('10s');
+    return { cluster, quiet, web };
+  }
+
+  it('is switched by the step if it would deny nothing that is known', async () => {
+    const { cluster, quiet } = await startNamespace();
+    expect(await takeStep(cluster, 'quiet')).toBe(SWITCH);
+    expect(quiet.exec(...MINER)).toBe('denied');
+  });
+
+  it('is not switched if it would deny a program that the pod spec of another workload starts', async () => {
+    const { cluster } = await startNamespace();
+    const volumeMounts = [{ name: 'data', mountPath: '/data' }];
+    await cluster.deploy('tool', {
+      replicas: 0,
+      containers: [{ name: 'app', image: 'shop/tool:1', command: ['/data/tool'], volumeMounts }],
+      podSpec: { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] },
+    });
+    expect(await takeStep(cluster, 'quiet')).toBe(`${SWITCH} --dry-run`);
+  });
+
+  it('keeps monitoring a workload with violations, and protects its neighbour after seven days', async () => {
+    const { cluster, quiet, web } = await startNamespace();
+    web.exec(...TOOL);
+    expect((await findRow(cluster, 'quiet')).note).toBe(
+      'in protect mode, policy only-images would deny /data/tool',
+    );
+    expect(await takeStep(cluster, 'quiet')).toBe(`${SWITCH} --dry-run`);
+    await pass(cluster, '7d');
+    expect(await takeStep(cluster, 'quiet')).toBe('protect namespace shop --mode protect --ready-after 7d');
+    expect([quiet.exec(...TOOL), web.exec(...TOOL)]).toEqual(['denied', 'reported']);
+    expect(listWaiting(cluster)).toEqual(['web']);
+  });
+});
+
+it("previews the switch of a namespace's default policy until the violation of a finished Job is acknowledged", async () => {
+  const cluster = await startCluster();
+  await applyPolicy(cluster, 'base', {
+    mode: 'monitor',
+    binding: { namespaceDefault: true },
+    ...ONLY_IMAGES,
+  });
+  await cluster.deploy('quiet');
+  const job = await cluster.deploy('import', { kind: 'Job' });
+  job.exec(...TOOL);
+  await job.pod.finish();
+  expect(await takeStep(cluster, 'quiet')).toBe('policy protect base -n shop --dry-run');
+  await cluster.run('policy ack base --all --reason removed');
+  expect(await takeStep(cluster, 'quiet')).toBe('policy protect base -n shop');
+});
+
+describe('a policy in protect mode that the pods do not name yet', () => {
+  it('gets no restart for autoBind until the violation that it would deny is acknowledged', async () => {
+    const cluster = await startRecording();
+    (await cluster.deploy('web')).exec(...TOOL);
+    await applyPolicy(cluster, 'deploy-web', {
+      mode: 'protect',
+      binding: { autoBind: true },
+      ...ONLY_IMAGES,
+    });
+    expect(await findRow(cluster, 'web')).toMatchObject({
+      nextStep: VIOLATIONS,
+      note: expect.stringContaining('policy deploy-web would deny /data/tool in a new pod') as unknown,
+    });
+    await cluster.run('policy ack only-images --all --reason removed');
+    expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
+  });
+
+  it('gets a restart for autoBind if it allows what another policy has reported', async () => {
+    const cluster = await startRecording();
+    (await cluster.deploy('web')).exec(...shell('date'));
+    await applyPolicy(cluster, 'deploy-web', {
+      mode: 'protect',
+      binding: { autoBind: true },
+      ...ONLY_IMAGES,
+    });
+    expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
+  });
+
+  it.each([
+    [false, 'bind deployment/web deploy-web -n shop --dry-run'],
+    [true, 'proposal review deploy-web -n shop'],
+  ])('is not bound if it would deny a learned program (autoBind: %s)', async (autoBind, nextStep) => {
+    const cluster = await startCluster({ learning: true });
+    (await cluster.deploy('web')).exec(...TOOL);
+    await cluster.untilQuiet();
+    await applyPolicy(cluster, 'deploy-web', { mode: 'protect', binding: { autoBind }, ...ONLY_IMAGES });
+    expect(await findRow(cluster, 'web')).toMatchObject({ nextStep });
+  });
+});
+
+it('takes few lines on a terminal for deleted workloads, and gives each a harmless step with -o wide', async () => {
+  const cluster = await startRecording();
+  await cluster.deploy('quiet');
+  const deleted = await Promise.all(['a', 'b', 'c', 'd', 'e'].map((name) => cluster.deploy(name)));
+  for (const each of deleted) each.exec(...SETUP);
+  await cluster.untilQuiet();
+  await cluster.run(ROUND);
+  for (const each of deleted) await each.delete();
+  await cluster.untilQuiet();
+
+  const terminal = { widths: { stdout: 120, stderr: 120 } };
+  const { stderr } = await cluster.tryRun('workloads', terminal);
+  expect(stderr.split('\n').slice(0, 4)).toEqual([
+    'note: Deployment shop/a (no running pod) waits: shell command not allowed',
+    'note: Deployment shop/b (no running pod) waits: shell command not allowed',
+    'note: Deployment shop/c (no running pod) waits: shell command not allowed',
+    'note: 5 workloads without a running pod are kept in monitor mode. Add -o wide to see the next step for each.',
+  ]);
+  const wide = await cluster.tryRun('workloads -o wide', terminal);
+  expect(wide.stderr.match(/^ {2}NEXT STEP: policy protect .* --dry-run$/gm)).toHaveLength(5);
+});
