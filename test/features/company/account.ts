@@ -47,7 +47,7 @@ export class Account {
       this.#story.report(
         'Safe',
         this.#title,
-        `is denied ${quote(start)} (${schedule}, ran ${count} times before)`,
+        `is denied ${quote(start)} (${schedule}, ran ${count} times before, ${this.#reported.has(task) ? 'recorded' : 'never recorded'})`,
       );
     }
   }

@@ -21,6 +21,8 @@ const ROUNDS_BEFORE_LAST_RESORT = 2;
 export interface Desk {
   /** Runs `kubectl runtime-enforcer LINE`, answers yes, and returns the output. */
   type(line: string): Promise<string>;
+  /** Runs a command that changes nothing, and returns its two streams. */
+  read(line: string): Promise<{ readonly stdout: string; readonly stderr: string }>;
   restart(titles: readonly string[]): Promise<void>;
   /** The team removes the shell commands that no entry can list, and replaces the pods. */
   askForRepair(title: string): Promise<void>;

@@ -11,7 +11,7 @@ import { shell, type Start } from '../rounds/scene.ts';
 import { Account } from './account.ts';
 import type { Story } from './story.ts';
 import type { Profile } from './profiles.ts';
-import { type Schedule, type Task, WEEK_DAYS } from './tasks.ts';
+import { isCompound, type Schedule, type Task, WEEK_DAYS } from './tasks.ts';
 
 const CONTAINER = 'app';
 
@@ -50,6 +50,15 @@ export class Application {
     const { life, kind, keepsLastRun, tasks } = this.profile;
     const showsStart = life === 'service' || kind === 'CronJob' || keepsLastRun;
     return showsStart && !this.account.isAttacked && tasks.every(({ isListable }) => isListable);
+  }
+
+  /**
+   * Whether a person may have to read something before it can be protected. That is so for a shell command that looks
+   * like an attack, and for a departed Job or pod that keeps the application's image in monitor mode.
+   */
+  get needsDecision(): boolean {
+    const { hasOptionPair, tasks } = this.profile;
+    return !this.canBecomeReady || hasOptionPair || tasks.some(isCompound) || this.hasSharedImage;
   }
 
   /** By the stored policy, because it may have no pod whose maps could be asked. */

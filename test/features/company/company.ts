@@ -1,6 +1,7 @@
 // Plays one company, day by day. A day has a night with its runs, the disturbances, and the administrator's work.
 import { MemoryCluster } from '../../harness/memory-cluster/cluster.ts';
 import { SeededRandom } from '../../harness/memory-cluster/seeded-random.ts';
+import { fromGuide } from '../rounds/guide.ts';
 import { listWaiting } from '../rounds/scene.ts';
 import { Administrator, type Desk } from './administrator.ts';
 import { Application } from './application.ts';
@@ -15,6 +16,7 @@ import {
   type World,
 } from './disturbances.ts';
 import { commitImageRules, commitShellRules } from './git.ts';
+import { StepFollower } from './step-follower.ts';
 import { Story } from './story.ts';
 import { drawCrowd, drawProfiles, type Profile, withOptionPair } from './profiles.ts';
 import { PLAYED_DAYS, WEEK_DAYS } from './tasks.ts';
@@ -24,15 +26,26 @@ const LAST_DISTURBED_DAY = 2 * WEEK_DAYS;
 /** Each obstacle can hide the next for a week: a loss, a weekly task, its grant, a start, and the time after it. */
 const MAX_WEEKS = 9;
 const PAIR_SEED_OFFSET = 1_000_003;
+/** The second administrator goes on for at least this long, to meet the steps of workloads that never become ready. */
+const LEAST_FOLLOWED_DAYS = 3 * WEEK_DAYS;
+/** These commands exit with 3 if they have found something. */
+const REPORTING_COMMANDS = /^(doctor|proposal review)/;
 
-export async function playCompany(seed: number): Promise<Story> {
+/** `reader` is the {@link Administrator}, and `follower` is the {@link StepFollower}. */
+export type Role = 'reader' | 'follower';
+
+export async function playCompany(seed: number, role: Role): Promise<Story> {
   const random = new SeededRandom(seed);
   const story = new Story();
   const learning = random.below(2) === 0;
   story.note(`learning is ${learning ? 'on' : 'off'}`);
   const cluster = await MemoryCluster.start({ seed, learning, statusInterval: '30s' });
   try {
-    await new Company({ cluster, story, random, applications: new Set(), debugCopies: [] }, seed).play();
+    await new Company(
+      { cluster, story, random, applications: new Set(), debugCopies: [] },
+      seed,
+      role,
+    ).play();
   } finally {
     await cluster.stop();
   }
@@ -43,6 +56,8 @@ class Company implements Desk {
   readonly #world: World;
   readonly #profiles: readonly Profile[];
   readonly #administrator: Administrator;
+  /** If set, this administrator takes over once the cluster policy is reporting. */
+  readonly #follower: StepFollower | undefined;
   readonly #startMs = Date.now();
   /** When a commit begins to deny shells. 0 if the administrator does so, as in the guide. */
   readonly #shellRulesDay: number;
@@ -50,13 +65,14 @@ class Company implements Desk {
   /** No round protects an attacked application, so the companies without an intruder test the rounds more. */
   readonly #hasIntruder: boolean;
 
-  constructor(world: World, seed: number) {
+  constructor(world: World, seed: number, role: Role) {
     const { random } = world;
     this.#world = world;
     // With a generator of their own, the pairs change nothing else that a seed draws.
     const ofPairs = new SeededRandom(seed + PAIR_SEED_OFFSET);
     const profiles = drawProfiles(random).map((profile) => withOptionPair(ofPairs, profile));
     this.#administrator = new Administrator(this, { distrustsOptions: ofPairs.below(3) === 0 });
+    this.#follower = role === 'follower' ? new StepFollower(this) : undefined;
     this.#profiles = [...profiles, ...(seed % 6 === 0 ? drawCrowd(random) : [])];
     this.#hasIntruder = seed % 2 === 0;
     this.#shellRulesDay = random.below(4) === 0 ? random.pick(PLAYED_DAYS) : 0;
@@ -66,13 +82,37 @@ class Company implements Desk {
   async play(): Promise<void> {
     const { story } = this.#world;
     await this.#begin();
-    for (let week = 0; week < MAX_WEEKS && !this.#administrator.isDone; week++) {
+    for (let week = 0; week < MAX_WEEKS && !this.#isDone(); week++) {
       for (const weekday of PLAYED_DAYS) {
         story.day = week * WEEK_DAYS + weekday;
         await this.#playDay(story.day);
-        await this.#administer(story.day);
+        await (this.#follower ? this.#follow(this.#follower, story.day) : this.#administer(story.day));
       }
     }
+    await (this.#follower ? this.#checkReadyAreProtected() : this.#checkAllAreProtected());
+  }
+
+  #isDone(): boolean {
+    if (this.#follower === undefined) return this.#administrator.isDone;
+    const { story, applications } = this.#world;
+    return (
+      story.day >= LEAST_FOLLOWED_DAYS &&
+      [...applications].every((each) => each.isProtected || each.needsDecision)
+    );
+  }
+
+  async #checkReadyAreProtected(): Promise<void> {
+    const { stdout } = await this.read(fromGuide('--ready-after 7d --dry-run'));
+    const [sentence] = /Would switch [1-9].*/.exec(stdout) ?? [];
+    if (sentence !== undefined) this.#world.story.report('It ends', 'a further round', `says: ${sentence}`);
+    await this.#forEach(async (each) => {
+      const pods = await each.examine();
+      if (!each.needsDecision) for (const pod of pods) each.account.checkProtected(pod);
+    });
+  }
+
+  async #checkAllAreProtected(): Promise<void> {
+    const { story } = this.#world;
     await this.#forEach(async (each) => {
       for (const pod of await each.examine()) each.account.checkProtected(pod);
     });
@@ -84,13 +124,15 @@ class Company implements Desk {
 
   async type(line: string): Promise<string> {
     const { cluster, story, applications } = this.#world;
-    const isForcing = line.startsWith('policy protect');
+    // Only the administrator who has read the warning takes the risk of `policy protect`.
+    const isForcing = line.startsWith('policy protect') && this.#follower === undefined;
     const isRound = line.includes('--ready-after');
     const waiting = isForcing || isRound ? [...applications].filter(({ isProtected }) => !isProtected) : [];
     const recorded = new Map(waiting.map((each) => [each, each.listRecordedCommands()]));
     const { code, stdout, stderr } = await cluster.tryRun(line, { answer: 'y' });
     story.note(`$ ${line}\n${stderr}${stdout}`);
-    if (code !== 0) story.report('It ends', line, `exits with ${code}`);
+    if (code !== 0 && !(code === 3 && REPORTING_COMMANDS.test(line)))
+      story.report('It ends', line, `exits with ${code}`);
     if (isForcing) await cluster.advance('2s');
     const switched = waiting.filter(({ isProtected }) => isProtected);
     if (isForcing) for (const application of switched) this.#noteForced(application, line);
@@ -101,6 +143,13 @@ class Company implements Desk {
     for (const { account, runningPods } of applications)
       for (const pod of runningPods) account.checkNoGain(pod);
     return stderr + stdout;
+  }
+
+  async read(line: string): Promise<{ stdout: string; stderr: string }> {
+    const { code, stdout, stderr } = await this.#world.cluster.tryRun(line);
+    this.#world.story.note(`$ ${line}\n${stderr}${line.endsWith('-o json') ? '' : stdout}`);
+    if (code !== 0) this.#world.story.report('It ends', line, `exits with ${code}`);
+    return { stdout, stderr };
   }
 
   async restart(titles: readonly string[]): Promise<void> {
@@ -167,16 +216,29 @@ class Company implements Desk {
   }
 
   async #administer(day: number): Promise<void> {
-    const { random, applications } = this.#world;
     const isRoundDay = day % WEEK_DAYS === 0;
     if (isRoundDay || day === this.#firstGrantDay || this.#administrator.hasMoreToGrant)
       await this.#administrator.grant();
     if (!isRoundDay) return;
+    await this.#prepareRound(day);
+    await this.#administrator.takeRound();
+  }
+
+  async #follow(follower: StepFollower, day: number): Promise<void> {
+    if (day % WEEK_DAYS === 0) await this.#prepareRound(day);
+    if (day === WEEK_DAYS) {
+      await follower.switchClusterPolicy();
+      await this.#world.cluster.advance('5s');
+    }
+    await follower.takeSteps();
+  }
+
+  async #prepareRound(day: number): Promise<void> {
+    const { random, applications } = this.#world;
     // No time passes between this commit and the round.
     if (day <= LAST_DISTURBED_DAY && random.below(4) === 0) await this.#disturb(takeGrantsBack);
     if (day === WEEK_DAYS)
       for (const { account, hasObject } of applications) if (!hasObject) account.promised = 'reported';
-    await this.#administrator.takeRound();
   }
 
   async #install(day: number): Promise<void> {

@@ -91,6 +91,11 @@ export function drawInjection(random: SeededRandom, honest: Start): Start {
   return [path, { ...facts, command: ['sh', '-c', describeStart(honest) + random.pick(ADDITIONS)] }];
 }
 
+/** Whether the task's shell command has an operator such as `|`. After a loss of violations, it needs a review. */
+export function isCompound(task: Task): boolean {
+  return task.listStarts(0).some((start) => COMPOUND_COMMANDS.includes(describeStart(start)));
+}
+
 /** The shell command, or else the file. */
 export function describeStart([path, { command }]: Start): string {
   return command?.[2] ?? path;
