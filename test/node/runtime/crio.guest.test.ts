@@ -97,6 +97,24 @@ describe('emulated CRI-O', () => {
     });
   }
 
+  it("a container on the storage driver vfs runs nothing, and the remedy names CRI-O's setting", async () => {
+    const more = { defaultRules: { executables: { imageFiles: 'All' } } };
+    await enforcer.apply({ name: 'images', mode: 'protect', allowed: {}, more });
+    const spec = { ...createPodSpec(CONFIGURATIONS[0], 'images'), storageDriver: 'vfs' } as const;
+    const container = await crio.create(spec);
+    assert.match(
+      (await container.notifyStart()) ?? '',
+      /not an overlay.* the storage driver overlay in CRI-O/,
+    );
+    await mustDenyEntrypoint(container);
+    await enforcer.violation({
+      podName: spec.name,
+      executablePath: PAUSE,
+      action: 'protect',
+      policyName: '',
+    });
+  });
+
   if (!IS_WHOLE_SUITE) return;
 
   it('a refusal survives a restart of the agent and ends when the policy arrives', async () => {

@@ -29,6 +29,8 @@ export interface CrioPodSpec {
   readonly ociRuntime: 'runc' | 'crun';
   readonly cgroupDriver: 'systemd' | 'cgroupfs';
   readonly command: readonly string[];
+  /** The default is `overlay`. With `vfs`, the container's root is a plain copy of the image. */
+  readonly storageDriver?: 'overlay' | 'vfs';
 }
 
 export interface CrioContainer {
@@ -100,7 +102,9 @@ async function createContainer(
     if (child.exitCode !== 0) throw new Error(`${spec.ociRuntime} ${args.join(' ')} failed: ${await log()}`);
   };
   await mkdir(bundle);
-  await writeFile(`${bundle}/config.json`, JSON.stringify(toOciSpec(container)));
+  const root = spec.storageDriver === 'vfs' ? `${bundle}/rootfs` : ROOTFS;
+  if (root !== ROOTFS) await execute('cp', ['--archive', ROOTFS, root]);
+  await writeFile(`${bundle}/config.json`, JSON.stringify(toOciSpec(container, root)));
   await runOci('create', '--bundle', bundle, '--pid-file', `${bundle}/pid`);
   const pid = Number(await readFile(`${bundle}/pid`, 'utf8'));
   const created = { pod, container: { ...container, pid } };
@@ -148,10 +152,10 @@ function toNriMessages({ name, labels, cgroupDriver, command }: CrioPodSpec): Cu
   };
 }
 
-function toOciSpec({ args, linux }: CustomContainer['container']): object {
+function toOciSpec({ args, linux }: CustomContainer['container'], root: string): object {
   return {
     ociVersion: '1.0.2',
-    root: { path: ROOTFS },
+    root: { path: root },
     process: { args, cwd: '/', env: ['PATH=/usr/bin:/bin'], user: { uid: 0, gid: 0 } },
     mounts: [
       { destination: '/proc', type: 'proc', source: 'proc' },

@@ -44,7 +44,7 @@ const BOOTS: readonly Boot[] = [
   {
     title: 'binding with the cgroupfs driver, on Linux 6.12',
     guest: { kernel: '6.12' },
-    suites: ['pods', 'binding', 'all-pods', 'selection', 'conditions'],
+    suites: ['pods', 'binding', 'all-pods', 'running-scripts', 'selection', 'conditions'],
   },
   {
     title: 'systemd with containerd 2 and emulated CRI-O, on Linux 6.12',
