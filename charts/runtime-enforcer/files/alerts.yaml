@@ -176,11 +176,20 @@ groups:
           ) > 0
           or runtime_enforcer:agent_events:total - last_over_time(runtime_enforcer:agent_events:total[2h] offset 10m) > 0
           or increase(runtime_enforcer:agent_events:total[10m]) > 0
-      # Not for a new agent beside a ready one, and not for a node that is unreachable, as one is that leaves the cluster.
-      - alert: RuntimeEnforcerAgentDown
+      # 1 for each ready pod of the agent. An agent that has handed its node to a new agent stays ready, on standby.
+      - record: runtime_enforcer:ready_agent:bool
+        expr: |
+          group by (cluster, node, pod) (
+            kube_pod_info{namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"}
+            and on (cluster, namespace, pod) kube_pod_status_ready{namespace="RELEASE-NAMESPACE", condition="true"} == 1
+          )
+      # 1 for each unready pod of the agent on a node that has no ready one. A node that is unreachable is left out, because
+      # every node that leaves the cluster is unreachable first. Without kube_pod_info, the series has no label `node`, and
+      # only the DaemonSet's status can show that every node has a ready agent.
+      - record: runtime_enforcer:unready_agent:bool
         expr: |
           (
-            (
+            group by (cluster, namespace, pod) (
               max by (cluster, namespace, pod) (kube_pod_status_ready{namespace="RELEASE-NAMESPACE", pod=~"AGENT-DAEMONSET-[a-z0-9]+", condition="true"}) == 0
               unless on (cluster, namespace) kube_daemonset_status_number_unavailable{namespace="RELEASE-NAMESPACE", daemonset="AGENT-DAEMONSET"} == 0
             )
@@ -189,7 +198,24 @@ groups:
               or on (cluster, namespace, pod) group by (cluster, namespace, pod) (kube_pod_status_ready{namespace="RELEASE-NAMESPACE"})
             )
           )
+          unless on (cluster, node) runtime_enforcer:ready_agent:bool
           unless on (cluster, node) kube_node_status_condition{condition="Ready", status="unknown"} == 1
+      # A node pages only once. So the alert names only the node's oldest unready pod, and whichever of this alert and
+      # RuntimeEnforcerNodeWithoutAgent fires first keeps the other silent. The chart value alertLabels can replace the
+      # label `cluster` of an alert, so the last clause matches an alert of an unknown cluster by its node alone.
+      - alert: RuntimeEnforcerAgentDown
+        expr: |
+          (
+            bottomk by (cluster, node) (
+              1,
+              runtime_enforcer:unready_agent:bool{node!=""}
+              * on (cluster, pod) group_left () max by (cluster, pod) (kube_pod_created{namespace="RELEASE-NAMESPACE"})
+              or runtime_enforcer:unready_agent:bool{node!=""}
+            )
+            or runtime_enforcer:unready_agent:bool{node=""}
+          )
+          unless on (cluster, node) ALERTS{alertname="RuntimeEnforcerNodeWithoutAgent", alertstate="firing"}
+          unless on (node) (ALERTS{alertname="RuntimeEnforcerNodeWithoutAgent", alertstate="firing"} unless on (cluster) kube_node_info)
         for: 5m
         keep_firing_for: 5m
         labels:
@@ -202,7 +228,8 @@ groups:
             The agent has not been ready for five minutes. Containers that it has already bound to their policies stay
             protected. New containers on its node start unchecked, unless the container runtime is configured to require the
             agent. To find the cause, run: kubectl runtime-enforcer doctor
-      # 1 for a reachable node that should have an agent and has no ready agent pod.
+      # 1 for a reachable node that should have an agent, and has no ready agent pod or only ones on standby. A ready pod
+      # whose role is not scraped counts as a working agent.
       # If Prometheus has no readiness of pods at all, every agent pod counts as ready. Otherwise all nodes would page.
       # The controller names the nodes that cannot have an agent. A kubelet can report any operating system, so a node
       # is left out for running Windows only while no controller is scraped.
@@ -211,8 +238,12 @@ groups:
           max by (cluster, node) (kube_node_info)
           unless on (cluster) runtime_enforcer:cluster_without_product:bool
           unless on (cluster, node) (
-            kube_pod_info{namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"}
-            and on (cluster, namespace, pod) kube_pod_status_ready{namespace="RELEASE-NAMESPACE", condition="true"} == 1
+            runtime_enforcer:ready_agent:bool
+            unless on (cluster, pod) runtime_enforcer_role{role="standby"} == 1
+            unless on (pod) (
+              runtime_enforcer_role{role="standby"} == 1
+              and on () (kube_node_info{cluster=""} or runtime_enforcer_role{cluster=""})
+            )
           )
           unless on (cluster, node) (
             kube_pod_info{namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"}
@@ -241,6 +272,7 @@ groups:
           runtime_enforcer:node_without_ready_agent:bool
           and count_over_time(runtime_enforcer:node_without_ready_agent:bool[15m:1m]) > 10
           unless on (cluster, node) ALERTS{alertname="RuntimeEnforcerAgentDown", alertstate="firing"}
+          unless on (node) (ALERTS{alertname="RuntimeEnforcerAgentDown", alertstate="firing"} unless on (cluster) kube_node_info)
         keep_firing_for: 5m
         labels:
           severity: critical
@@ -248,9 +280,10 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} has no working agent
           description: >-
-            Node {{ $labels.node }} has had no ready agent of Runtime Enforcer for more than ten of the last 15 minutes, so
+            Node {{ $labels.node }} has had no working agent of Runtime Enforcer for more than ten of the last 15 minutes, so
             new containers there can start unchecked. The kubelet may be rejecting the agent's pods because its disk is
-            full, or a taint, a quota or missing resources may keep them off the node. To find the cause, run: kubectl
+            full, or a taint, a quota or missing resources may keep them off the node. During an upgrade, the previous agent
+            may have handed the node to a new agent that does not become ready. To find the cause, run: kubectl
             runtime-enforcer doctor
       # The agent restarts and reattaches within a minute. A release detaches the program just before the role changes.
       - alert: RuntimeEnforcerAgentDetached
@@ -519,9 +552,10 @@ groups:
         annotations:
           summary: The agent of node {{ $labels.node_name }} is not reporting to the controller
           description: >-
-            The controller has had no report from the agent on node {{ $labels.node_name }} for five minutes, so violations
-            on that node raise no alert. The usual causes are a wrong certificate and a NetworkPolicy that blocks the
-            agent's port. To see the error, run: kubectl -n RELEASE-NAMESPACE logs -l app.kubernetes.io/component=controller
+            The controller has had no report from an agent on node {{ $labels.node_name }} for five minutes, so violations
+            on that node raise no alert. The node may have no working agent, for example because the kubelet has evicted it.
+            The command "kubectl runtime-enforcer doctor" checks that. If the agent works, the controller cannot connect to
+            it, and the controller's log shows why: kubectl -n RELEASE-NAMESPACE logs -l app.kubernetes.io/component=controller
       - alert: RuntimeEnforcerNodeTainted
         expr: max by (cluster, node_name) (runtime_enforcer_controller_startup_taint) > 0
         for: 10m
@@ -591,11 +625,12 @@ groups:
             controller, or the controller cannot read the policies. The nodes continue to enforce their policies. Check the
             controller's target in Prometheus, and run: kubectl runtime-enforcer doctor
       # Compares with the lowest number of agents in ten minutes, because Prometheus finds a new agent later than the controller.
+      # It counts the scraped nodes instead of their pods, because an agent on standby is scraped but does not report.
       - alert: RuntimeEnforcerNodeMetricsMissing
         expr: |
           min by (cluster) (min_over_time(runtime_enforcer_controller_agents{state="reporting"}[10m]))
           - (
-            count by (cluster) (group by (cluster, node, pod) (last_over_time(runtime_enforcer_role{node!=""}[5m])))
+            count by (cluster) (group by (cluster, node) (last_over_time(runtime_enforcer_role{node!=""}[5m])))
             or 0 * group by (cluster) (last_over_time(runtime_enforcer_controller_agents[10m]))
           ) > 0
         for: 10m

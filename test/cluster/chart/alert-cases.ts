@@ -73,10 +73,24 @@ const nodeWithAgent = (readiness: string): SeriesValues => ({
   [`kube_pod_info{${AGENT_POD}, node="n1", pod="AGENT-DAEMONSET-a"}`]: '1',
   [agentReady('AGENT-DAEMONSET-a')]: readiness,
 });
+const TWO_AGENTS = {
+  [`runtime_enforcer_role{${AGENT}, role="owner"}`]: '1',
+  'runtime_enforcer_role{node="n1", pod="agent-2", role="standby"}': '1',
+};
 const NOT_READY = {
   [agentReady('AGENT-DAEMONSET-a')]: '0',
   [`kube_pod_info{${AGENT_POD}, node="n1", pod="AGENT-DAEMONSET-a"}`]: '1',
 };
+
+/** Adds the label `cluster` to the series with matching names. */
+export function inCluster(cluster: string, series: SeriesValues, names = /^/): SeriesValues {
+  const entries = Object.entries(series).map(([name, values]): [string, string] => {
+    if (!names.test(name)) return [name, values];
+    const label = `cluster="${cluster}"`;
+    return [name.includes('{') ? name.replace('{', `{${label}, `) : `${name}{${label}}`, values];
+  });
+  return Object.fromEntries(entries);
+}
 
 /** The cases of an agent's counter. Prometheus begins to scrape an agent that counted three events a day ago. */
 function counter(alert: string, series: string): AlertCase[] {
@@ -467,6 +481,13 @@ export const ALERT_CASES: readonly AlertCase[] = [
     atMinute: 12,
     fires: { [REPORTING]: '2' },
     quiet: [{ [REPORTING]: '0' }],
+  },
+  {
+    // A second agent on a scraped node does not make up for a node that is not scraped.
+    alert: 'RuntimeEnforcerNodeMetricsMissing',
+    atMinute: 12,
+    fires: { [REPORTING]: '2', ...TWO_AGENTS },
+    quiet: [{ [REPORTING]: '1', ...TWO_AGENTS }],
   },
   {
     alert: 'RuntimeEnforcerKubeStateMetricsMissing',

@@ -67,8 +67,9 @@ export async function runTests(
   tested: string | readonly string[],
   tests: readonly object[],
   interval = '1m',
+  file = readRuleFile(),
 ): Promise<void> {
-  const rules = rulesBehind(readRuleFile(), [tested].flat());
+  const rules = rulesBehind(file, [tested].flat());
   const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-alerts-'));
   try {
     const [rulePath, testPath] = [join(directory, 'rules'), join(directory, 'tests')];

@@ -11,6 +11,7 @@ import {
   ALERT_CASES,
   type AlertCase,
   DAEMON_SET,
+  inCluster,
   type SeriesValues,
   SYNCED,
   violation,
@@ -52,16 +53,6 @@ function expressionsOf(alert: string): string {
 
 function samplesOf({ atMinute }: AlertCase, series: SeriesValues): Samples {
   return toSamples(series, atMinute + WATCHED_MINUTES + 1);
-}
-
-/** Adds the label `cluster` to the series with matching names. */
-function inCluster(cluster: string, series: SeriesValues, names = /^/): SeriesValues {
-  const entries = Object.entries(series).map(([name, values]): [string, string] => {
-    if (!names.test(name)) return [name, values];
-    const label = `cluster="${cluster}"`;
-    return [name.includes('{') ? name.replace('{', `{${label}, `) : `${name}{${label}}`, values];
-  });
-  return Object.fromEntries(entries);
 }
 
 describe('the alerts', () => {
@@ -173,8 +164,8 @@ describe('the alerts', () => {
 
   it('keep the label cluster in every aggregation and every match', () => {
     for (const { alert, record, expr } of file.groups.flatMap(({ rules }) => rules)) {
-      // These also serve a single cluster in which one source lacks the label.
-      const hasFallback = expr.includes('cluster=""');
+      // These also serve a single cluster in which one source lacks the label, or alertLabels replaces it in an alert.
+      const hasFallback = expr.includes('cluster=""') || expr.includes('unless on (node) (ALERTS{');
       const clauses = expr.match(hasFallback ? /\bby \([^)]*\)/g : /\b(by|on) \([^)]*\)/g) ?? [];
       for (const clause of clauses) expect(clause, alert ?? record).toMatch(/\bcluster\b/);
       expect(expr, alert ?? record).not.toMatch(/\b(sum|min|max|avg|count|group|topk)\((?!absent)/);
@@ -321,15 +312,17 @@ describe('the alert of a denial', () => {
 describe('the PrometheusRule', () => {
   const MONITORS = { serviceMonitor: { enabled: true }, podMonitor: { enabled: true } };
 
-  async function render(monitoring: object, others: object = {}): Promise<Rule[]> {
+  async function renderFile(monitoring: object, others: object = {}): Promise<RuleFile> {
     const rendered = await renderChart({
       release: 'mine',
       namespace: '2024',
       values: { monitoring, ...others },
     });
-    return alertsOf(
-      rendered.find(({ object }) => object.kind === 'PrometheusRule')?.object['spec'] as RuleFile,
-    );
+    return rendered.find(({ object }) => object.kind === 'PrometheusRule')?.object['spec'] as RuleFile;
+  }
+
+  async function render(monitoring: object, others: object = {}): Promise<Rule[]> {
+    return alertsOf(await renderFile(monitoring, others));
   }
 
   it('has every alert, with the release names and a valid runbook link', async () => {
@@ -337,10 +330,11 @@ describe('the PrometheusRule', () => {
     const headings = Array.from(runbooks.matchAll(/^## (\S+)$/gm), ([, heading]) => heading ?? '');
     expect(new Set(headings)).toEqual(new Set(alerts));
     const runbookUrl = 'https://example.org/books';
-    const rules = await render({ ...MONITORS, prometheusRule: { enabled: true }, runbookUrl });
+    const rendered = await renderFile({ ...MONITORS, prometheusRule: { enabled: true }, runbookUrl });
+    const rules = alertsOf(rendered);
     expect(rules.map(({ alert }) => alert)).toEqual(alerts);
-    expect(JSON.stringify(rules)).not.toMatch(/AGENT-DAEMONSET|COLLECTOR-SERVICE|RELEASE-NAMESPACE/);
-    expect(JSON.stringify(rules)).toContain('daemonset=\\"mine-runtime-enforcer-agent\\"');
+    expect(JSON.stringify(rendered)).not.toMatch(/AGENT-DAEMONSET|COLLECTOR-SERVICE|RELEASE-NAMESPACE/);
+    expect(JSON.stringify(rendered)).toContain('daemonset=\\"mine-runtime-enforcer-agent\\"');
     expect(rules.at(-1)?.labels).toEqual({ severity: 'warning', namespace: '2024' });
     for (const { alert = '', annotations } of rules)
       expect(annotations?.['runbook_url']).toBe(`${runbookUrl}#${alert.toLowerCase()}`);
@@ -383,6 +377,7 @@ describe('the PrometheusRule', () => {
     const ofAgents = await notesWith('serviceMonitor.enabled=true');
     expect(ofAgents).toMatch(/nothing scrapes the agents.*RuntimeEnforcerContainersUnenforced/s);
     expect(ofAgents).not.toContain(DENIED);
+    expect(ofAgents).not.toMatch(/AgentDown|NodeWithoutAgent/);
     expect(await notesWith('prometheusRule.scrapedElsewhere=true')).not.toContain('cannot fire');
   });
 });

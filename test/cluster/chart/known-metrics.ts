@@ -11,6 +11,7 @@ const CLUSTER_METRICS = [
   'kube_node_status_condition',
   'kube_pod_status_ready',
   'kube_pod_info',
+  'kube_pod_created',
   'kube_daemonset_status_number_unavailable',
 ];
 

@@ -53,7 +53,7 @@
 {{- $ofAgents := list }}
 {{- range (include "runtime-enforcer.ruleGroups" . | fromYaml).groups }}
 {{- range .rules }}
-{{- if or .record (contains "absent(" .expr) (eq .alert "RuntimeEnforcerNodeWithoutAgent") }}
+{{- if or .record (contains "absent(" .expr) (has .alert (list "RuntimeEnforcerAgentDown" "RuntimeEnforcerNodeWithoutAgent")) }}
 {{- else if regexMatch `runtime_enforcer[_:](controller_|violation_|active_violations|exception_|cluster_policy_|workloads)` .expr }}
 {{- $ofController = append $ofController .alert }}
 {{- else if contains "runtime_enforcer_certificate_" .expr }}
