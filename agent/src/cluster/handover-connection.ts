@@ -46,12 +46,12 @@ export interface HandoverTimings {
   /**
    * While a new agent takes over from the running agent, it blocks the containers that must not start unchecked. If it
    * has not taken over after this time, it disconnects from the runtime, so that those containers are not blocked
-   * forever.
+   * forever. The time must be longer than the previous agent needs to take the node back from a new agent that hangs.
    */
   readonly holdMs: number;
 }
 
-const TIMINGS: HandoverTimings = { watchMs: 60_000, drainMs: 15_000, delayTimeouts: 5, holdMs: 120_000 };
+const TIMINGS: HandoverTimings = { watchMs: 60_000, drainMs: 15_000, delayTimeouts: 5, holdMs: 300_000 };
 /**
  * While a new agent takes over from the running agent, it delays its reply to the runtime's CreateContainer call. The
  * delay is at most this fraction of the time that the runtime allows for the reply. The rest of that time is kept for

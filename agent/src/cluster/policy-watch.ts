@@ -270,9 +270,18 @@ export class PolicyWatch implements PolicySource {
    */
   waitingFor(): string | undefined {
     if (this.#phase === 'listing') return 'the policy cache is not synced';
-    let overdue = this.#loader.queue.countOlderThan(OVERDUE_MS);
-    if (this.#phase === 'fetching') overdue += this.#countMissing();
+    const overdue = this.countOverdue() + this.unfetched().length;
     return overdue === 0 ? undefined : `${overdue} policies are not loaded yet`;
+  }
+
+  /** Counts the policies that the agent has fetched, and that have waited too long to be loaded into the kernel. */
+  countOverdue(): number {
+    return this.#loader.queue.countOlderThan(OVERDUE_MS);
+  }
+
+  /** Returns the keys of the listed policies that a starting agent needs, and has yet to get from the API server. */
+  unfetched(): readonly string[] {
+    return this.#phase === 'fetching' ? this.#findMissing() : [];
   }
 
   /**
@@ -615,16 +624,16 @@ export class PolicyWatch implements PolicySource {
     return this.#rows.get(key) !== undefined || this.#hasPolicy(key);
   }
 
-  /** Counts the policies that the node needs, and of which the agent has fetched no version. */
-  #countMissing(): number {
-    let count = 0;
+  /** Returns the keys of the policies that the node needs, and of which the agent has fetched no version. */
+  #findMissing(): string[] {
+    const missing: string[] = [];
     for (const [key, row] of this.#rows.entries())
-      if (!this.#hasPolicy(key) && this.#needs.has(key, row)) count++;
-    return count;
+      if (!this.#hasPolicy(key) && this.#needs.has(key, row)) missing.push(key);
+    return missing;
   }
 
   #hasAllNeeded(): boolean {
-    if (this.#needs.arePodsKnown) return this.#countMissing() === 0;
+    if (this.#needs.arePodsKnown) return this.#findMissing().length === 0;
     return Iterator.from(this.#rows.entries()).every(([key]) => this.#hasPolicy(key));
   }
 }
