@@ -174,7 +174,7 @@ export const POLICY_COMMANDS: CommandSpec = {
         },
         {
           flags: '--allow-drift',
-          help: 'with --from-violations: also allow programs that were changed or created in the container',
+          help: 'with --from-violations: also allow programs that drift: Deny forbids, because they were changed or created in the container',
         },
         repeatable('--id <id>', 'with --from-violations: allow only the violation with this ID'),
         {
