@@ -118,27 +118,38 @@ describe('a workload that stays in monitor mode until it is ready', () => {
     await cluster.run('policy ack all --all --reason removed');
     expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
   });
+});
 
-  it('gets doctor while its node is unreachable, until it has been monitored for seven days', async () => {
+describe('a workload with a pod on an unreachable node', () => {
+  async function startWithLostNode(): Promise<MemoryCluster> {
     const cluster = await startRecording();
-    const logs = await cluster.deploy('logs', { kind: 'DaemonSet' });
+    await cluster.deploy('logs', { kind: 'DaemonSet' });
     await pass(cluster, '1h');
     await cluster.run(ROUND);
     cluster.nodes[1].lose();
     await cluster.advance('7m');
-    const stepOfLogs = async (): Promise<string | undefined> => {
-      const rows = JSON.parse((await cluster.tryRun('workloads -o json')).stdout) as ListedWorkload[];
-      return rows.find(({ name }) => name === logs.name)?.nextStep;
-    };
-    expect(await stepOfLogs()).toBe('doctor');
-    const preview = await cluster.tryRun(`${ROUND} --dry-run`);
-    expect(preview.stdout + preview.stderr).not.toContain('runtime-enforcer policy protect');
+    return cluster;
+  }
 
+  async function listSteps(cluster: MemoryCluster): Promise<string[]> {
+    const rows = JSON.parse((await cluster.tryRun('workloads -o json')).stdout) as ListedWorkload[];
+    return rows.map(({ nextStep }) => nextStep);
+  }
+
+  it('gets doctor until it has been monitored for seven days', async () => {
+    const cluster = await startWithLostNode();
+    expect(await listSteps(cluster)).toEqual(['doctor']);
+    const { stdout, stderr } = await cluster.tryRun(`${ROUND} --dry-run`);
+    expect(stdout + stderr).not.toContain('runtime-enforcer policy protect');
+  });
+
+  it('gets a preview of policy protect after those seven days', async () => {
+    const cluster = await startWithLostNode();
     await cluster.skip('7d');
     await cluster.advance('7m');
-    expect(await stepOfLogs()).toBe(
+    expect(await listSteps(cluster)).toEqual([
       'policy protect cwp/only-images --workload daemonset/logs -n shop --dry-run',
-    );
+    ]);
   });
 });
 
@@ -215,6 +226,16 @@ describe('a policy in protect mode that the pods do not name yet', () => {
     });
     await cluster.run('policy ack only-images --all --reason removed');
     expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
+  });
+
+  it('is only previewed by the NEXT STEP of "protect workloads" if it would deny a violation', async () => {
+    const cluster = await startRecording();
+    (await cluster.deploy('web')).exec(...TOOL);
+    await applyPolicy(cluster, 'deploy-web', { mode: 'protect', ...ONLY_IMAGES });
+    const bind = ' bind deployment/web deploy-web -n shop';
+    expect(await cluster.run('protect workloads --dry-run')).toContain(`${bind} --dry-run\n`);
+    await cluster.run('policy ack only-images --all --reason removed --wait');
+    expect(await cluster.run('protect workloads --dry-run')).toContain(`${bind}\n`);
   });
 
   it('gets a restart for autoBind if it allows what another policy has reported', async () => {

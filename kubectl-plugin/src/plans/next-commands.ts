@@ -6,6 +6,7 @@ import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { statusErrorOf } from '../cluster/objects.ts';
 import type { AbsentWorkload } from '../output/absent-workloads.ts';
+import { formatClusterCommand } from '../output/shell-word.ts';
 import type { ListedWorkload } from '../output/workload-row.ts';
 import { describeCommit, findReplacement } from '../views/workloads/binding-step.ts';
 import { listAbsentWorkloads, type NamedReadiness } from '../views/workloads/listed-readiness.ts';
@@ -56,7 +57,12 @@ export function listWorkloadSteps(
         return { ...row, note: toNote(), violations, nextStep, readiness: { ...verdict.readiness, step } };
       }
       const safe = safeSteps.ofCommand(command, workload, verdict);
-      const listed = { ...row, note: toNote(safe.note), violations, nextStep: safe.command };
+      const listed = {
+        ...row,
+        note: toNote(safe.note),
+        violations,
+        nextStep: formatClusterCommand(safe.words),
+      };
       return verdict === undefined ? listed : { ...listed, readiness: verdict.readiness };
     });
 }

@@ -1,6 +1,6 @@
-// Decides whether `workloads` may suggest a command as it is. People and scripts run the column NEXT STEP without
-// reading anything else, so a command that could break a workload is replaced by one that changes nothing. The decision
-// uses only the objects that `workloads` has already read.
+// Decides whether a command may stand in the column NEXT STEP of `workloads` or `protect workloads`. People and scripts
+// run that column without reading anything else, so a command that could break a workload is replaced by one that
+// changes nothing. The decision uses only the objects that have already been read.
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -17,8 +17,8 @@ import { findMissedPods, reviewCommand, violationsCommand } from './protect/work
 const DRY_RUN = '--dry-run';
 
 export interface SafeStep {
-  /** The command for the column NEXT STEP, or "" if there is none. */
-  readonly command: string;
+  /** The arguments of the command for the column NEXT STEP. The list is empty if there is no command. */
+  readonly words: readonly string[];
   /** Names the recorded exec because of which the suggested command was replaced. It can quote a tenant's path. */
   readonly note?: string;
 }
@@ -101,7 +101,8 @@ export class SafeSteps {
     if (operand === 'namespace') return toStep(words);
     // The command is `protect WORKLOAD`. With `--mode protect`, it switches the workload's own policy. Without that
     // option, it binds the workload to a policy in monitor mode, which replaces the pods.
-    if (words.includes('--mode')) return this.#ofSwitch(words, workload.own?.metadata.name, verdict);
+    if (words.join(' ').includes(' --mode protect'))
+      return this.#ofSwitch(words, workload.own?.metadata.name, verdict);
     return this.#ofRollout(words, workload, workload.intended?.metadata.name);
   }
 
@@ -152,8 +153,7 @@ export function toPreviewWords(policy: WorkloadPolicy): string[] {
 }
 
 function toStep(words: readonly string[], note?: string): SafeStep {
-  const command = formatClusterCommand(words);
-  return note === undefined ? { command } : { command, note };
+  return note === undefined ? { words } : { words, note };
 }
 
 function isReadyForUsualTime(verdict: NamedReadiness | undefined): boolean {

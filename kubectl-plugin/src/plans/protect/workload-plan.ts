@@ -35,6 +35,7 @@ import { previewDenials } from './protection-preview.ts';
 import { warnOfRecordings } from './recording.ts';
 import { writeRules } from '../rules/stricter-rules.ts';
 import { awaitPods } from '../rollout-wait.ts';
+import { SafeSteps } from '../safe-steps.ts';
 import { awaitPolicy } from '../waits.ts';
 import {
   type AutomaticStep,
@@ -59,6 +60,8 @@ export interface Candidate extends WorkloadDetails {
   readonly isTerminating: boolean;
   /** Whether the workload has pods now, or owns a Job that ran under the workload's policy. */
   readonly hasRun: boolean;
+  /** Checks the command that is suggested if the workload is left out. */
+  readonly safeSteps: SafeSteps;
 }
 
 /** A workload, and what the command will do with it (`step`). The preview shows each of these as one table row. */
@@ -110,11 +113,13 @@ export async function listCandidates(
   const terminating = new Set(objects.map((each) => each?.metadata.deletionTimestamp && each.metadata.name));
   return namespaces.flatMap((facts) => {
     const owned = Map.groupBy(facts.workloads, ({ owner }) => owner);
-    return describeWorkloads(facts).map((workload) => {
+    const workloads = describeWorkloads(facts);
+    const safeSteps = new SafeSteps(facts, workloads, []);
+    return workloads.map((workload) => {
       const { row, own, object } = workload;
       const jobs = (object && owned.get(object.key)) ?? [];
       const hasRun = row.pods > 0 || jobs.some((job) => labelOf(job) === own?.metadata.name);
-      return { ...workload, hasRun, isTerminating: terminating.has(facts.name) };
+      return { ...workload, hasRun, safeSteps, isTerminating: terminating.has(facts.name) };
     });
   });
 }
@@ -132,7 +137,7 @@ export function planWorkloads(
   const leftOut: Entry<ManualStep>[] = [];
   for (const workload of workloads) {
     const step = rollout.decide(workload);
-    if (step?.kind === 'manual') leftOut.push({ workload, step });
+    if (step?.kind === 'manual') leftOut.push({ workload, step: withSafeCommand(step, workload) });
     else if (step && workload.isTerminating && has({ step }, 'bind', 'unbind', 'wait'))
       leftOut.push({ workload, step: manual('the namespace is being deleted', []) });
     else if (step) planned.push({ workload, step: { ...step, remarks: remarksOn({ workload, step }) } });
@@ -165,6 +170,10 @@ export function planWorkloads(
   ];
   const steps = [...toBatches(connection, planned, rollout), report];
   return { planned, leftOut, summary, notes, question: CONTINUE, steps };
+}
+
+function withSafeCommand(step: ManualStep, workload: Candidate): ManualStep {
+  return { ...step, command: workload.safeSteps.ofCommand(step.command, workload, undefined).words };
 }
 
 const NAME_COLUMNS: readonly Column<Entry<unknown>>[] = [
