@@ -484,12 +484,21 @@ groups:
             run: kubectl runtime-enforcer workloads -n {{ $labels.k8s_namespace_name }}
       # 1 for each protection that a running workload had within the last hour, but not within the last five minutes.
       # The label policy_name is missing where the workload as a whole is no longer protected.
+      # A CronJob has series only while it runs, which may be shorter than the five minutes for which the alert waits. So
+      # the second part counts a CronJob for ten minutes after a run. It looks back 70 minutes to cover an hourly CronJob.
       - record: runtime_enforcer:workload_lost_protection:bool
         expr: |
-          group by (cluster, k8s_namespace_name, workload_kind, workload, policy_name) (max_over_time(runtime_enforcer_workload_protection[1h]) == 1)
-          unless on (cluster, k8s_namespace_name, workload_kind, workload, policy_name) max_over_time(runtime_enforcer_workload_protection[5m]) == 1
-          and on (cluster, k8s_namespace_name, workload_kind, workload) runtime_enforcer_workload_protection
-      # The controller's own count also covers the workloads that have no series of their own.
+          (
+            group by (cluster, k8s_namespace_name, workload_kind, workload, policy_name) (max_over_time(runtime_enforcer_workload_protection[1h]) == 1)
+            unless on (cluster, k8s_namespace_name, workload_kind, workload, policy_name) max_over_time(runtime_enforcer_workload_protection[5m]) == 1
+            and on (cluster, k8s_namespace_name, workload_kind, workload) runtime_enforcer_workload_protection
+          ) or (
+            group by (cluster, k8s_namespace_name, workload_kind, workload, policy_name) (max_over_time(runtime_enforcer_workload_protection{workload_kind="CronJob"}[70m]) == 1)
+            unless on (cluster, k8s_namespace_name, workload_kind, workload, policy_name) max_over_time(runtime_enforcer_workload_protection{workload_kind="CronJob"}[10m]) == 1
+            and on (cluster, k8s_namespace_name, workload_kind, workload) max_over_time(runtime_enforcer_workload_protection{workload_kind="CronJob"}[10m])
+          )
+      # The controller's own count also covers the workloads that have no series of their own, and the unprotected
+      # workloads that have replaced a protected workload under another name.
       - alert: RuntimeEnforcerWorkloadLostProtection
         expr: |
           group by (cluster, k8s_namespace_name) (
@@ -504,8 +513,8 @@ groups:
         annotations:
           summary: 'A workload in namespace {{ $labels.k8s_namespace_name }} has lost its protection'
           description: >-
-            A running workload is no longer protected by a policy that protected it within the last hour, so programs that
-            this policy denied may now run.
+            A workload is no longer protected by a policy that protected it within the last hour, or an unprotected workload
+            with the same image has replaced it. Programs that the policy denied may now run.
             {{- range printf "topk by (cluster) (10, runtime_enforcer:workload_lost_protection:bool{cluster=%q, k8s_namespace_name=%q})"
             $labels.cluster $labels.k8s_namespace_name | query | sortByLabel "policy_name" | sortByLabel "workload" }}
             {{ .Labels.workload_kind }} {{ .Labels.workload }}

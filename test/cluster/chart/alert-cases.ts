@@ -50,10 +50,15 @@ export function violation(labels: Readonly<Record<string, string>> = {}): string
 }
 const certificate = `runtime_enforcer_certificate_end_timestamp_seconds{certificate="grpc", ${AGENT}}`;
 /** Without a policy, the series of the workload as a whole. */
-function protection(workload: string, policy = '', { namespace = 'shop', pod = 'c1' } = {}): string {
+function protection(
+  workload: string,
+  policy = '',
+  { namespace = 'shop', pod = 'c1', kind = 'Deployment' } = {},
+): string {
   const ofPolicy = policy === '' ? '' : `, policy_name="${policy}"`;
-  return `runtime_enforcer_workload_protection{k8s_namespace_name="${namespace}", workload_kind="Deployment", workload="${workload}", pod="${pod}"${ofPolicy}}`;
+  return `runtime_enforcer_workload_protection{k8s_namespace_name="${namespace}", workload_kind="${kind}", workload="${workload}", pod="${pod}"${ofPolicy}}`;
 }
+const ofCronJob = (policy = '') => protection('report', policy, { kind: 'CronJob' });
 const LOST_WORKLOADS = 'runtime_enforcer_workloads_lost_protection{k8s_namespace_name="shop"}';
 const startupTaint = (node: string) => `runtime_enforcer_controller_startup_taint{node_name="${node}"}`;
 const exceptionEnd = (announced: boolean) =>
@@ -384,6 +389,24 @@ export const ALERT_CASES: readonly AlertCase[] = [
     atMinute: 30,
     fires: { [protection('web')]: '1x10 stale', [protection('web', '', { pod: 'c2' })]: '_x11 0' },
     quiet: [{ [protection('web')]: '1x10 stale', [protection('web', '', { pod: 'c2' })]: '_x11 1' }],
+  },
+  {
+    // Each run of an hourly CronJob is scraped only once.
+    alert: 'RuntimeEnforcerWorkloadLostProtection',
+    atMinute: 67,
+    fires: { [ofCronJob()]: '1 stale _x58 0 stale' },
+    quiet: [
+      { [ofCronJob()]: '1 stale _x58 1 stale' },
+      { [ofCronJob()]: '0 stale _x58 0 stale' },
+      { [ofCronJob()]: '1 stale' },
+    ],
+  },
+  {
+    // Another policy keeps the short runs of a CronJob protected.
+    alert: 'RuntimeEnforcerWorkloadLostProtection',
+    atMinute: 22,
+    fires: { [ofCronJob()]: '1 stale _x13 1 stale', [ofCronJob('report')]: '1 stale' },
+    quiet: [{ [ofCronJob()]: '1 stale _x13 1 stale', [ofCronJob('report')]: '1 stale _x13 1 stale' }],
   },
   {
     // The workload has no series of its own.

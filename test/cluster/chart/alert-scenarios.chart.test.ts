@@ -4,7 +4,8 @@ import { PRODUCT } from '@runtime-enforcer/api/resources/api-names';
 import { collectionPath, objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import { describe, expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
-import type { PodObject } from '../../harness/memory-cluster/workload-objects.ts';
+import { toPolicyFor } from '../../harness/memory-cluster/container-policy.ts';
+import { MESH_LABEL, MESH_SIDECAR, type PodObject } from '../../harness/memory-cluster/workload-objects.ts';
 import { AGENT_POD, agentReady } from './alert-cases.ts';
 import type { Sample } from './alert-histories.ts';
 import { EVER_FIRED, FIRING, runTests, testOf } from './alert-rules.ts';
@@ -140,7 +141,8 @@ describe('the alert on lost protection', () => {
       exp_annotations: {
         summary: 'A workload in namespace shop has lost its protection',
         description:
-          'A running workload is no longer protected by a policy that protected it within the last hour, so programs that this policy denied may now run. ' +
+          'A workload is no longer protected by a policy that protected it within the last hour, or an unprotected workload with the same image has replaced it. ' +
+          'Programs that the policy denied may now run. ' +
           'Deployment web is no longer protected by policy deploy-web. ' +
           'To see the state and the policies of each workload, run: kubectl runtime-enforcer workloads -n shop',
       },
@@ -186,5 +188,88 @@ describe('the alert on lost protection', () => {
     await cluster.stop();
 
     await runTests(LOST_PROTECTION, [testOf('jobs', scraper.samples, scraper.minute, { [EVER_FIRED]: 0 })]);
+  });
+});
+
+describe('the alert on lost protection without a cluster policy', () => {
+  const containers = [{ name: 'app', image: 'shop/web:1' }];
+  const protectedOptions = { containers, policy: 'web' };
+
+  async function startWithPolicy() {
+    const cluster = await startCluster({ statusInterval: '30s' });
+    await cluster.apply(toPolicyFor('web', ['app']));
+    return { cluster, scraper: new Scraper(cluster) };
+  }
+
+  function testFiring(name: string, { samples, minute }: Scraper, count: number) {
+    return testOf(name, samples, minute, { [`count(${FIRING})`]: count });
+  }
+
+  it.each(['Deployment', 'Job'] as const)(
+    'fires for a %s that is replaced under another name',
+    async (kind) => {
+      const { cluster, scraper } = await startWithPolicy();
+      const blue = await cluster.deploy('web-blue', { kind, ...protectedOptions });
+      await scraper.run(2);
+      await blue.delete();
+      const green = await cluster.deploy('web-green', {
+        kind,
+        containers: [{ name: 'app', image: 'shop/web:2' }],
+      });
+      expect(green.exec('/usr/bin/curl')).toBe('allowed');
+      await scraper.run(12);
+      await cluster.stop();
+
+      await runTests(LOST_PROTECTION, [testFiring('replaced', scraper, 1)]);
+    },
+  );
+
+  it('stays silent for an unrelated new workload that has the same injected proxy', async () => {
+    const { cluster, scraper } = await startWithPolicy();
+    await cluster.apply(toPolicyFor('web', ['app', MESH_SIDECAR.name]));
+    const labels = { [MESH_LABEL]: 'true' };
+    const web = await cluster.deploy('web', { ...protectedOptions, labels });
+    await cluster.deploy('cart', { labels });
+    await scraper.run(2);
+    await web.delete();
+    await cluster.deploy('search', { labels });
+    await scraper.run(12);
+    await cluster.stop();
+
+    await runTests(LOST_PROTECTION, [
+      testOf('unrelated', scraper.samples, scraper.minute, { [EVER_FIRED]: 0 }),
+    ]);
+  });
+
+  it('fires for a CronJob whose runs last a minute, also after a restart of the controller', async () => {
+    const { cluster, scraper } = await startWithPolicy();
+    const report = await cluster.deploy('report', { kind: 'CronJob', ...protectedOptions });
+    async function runOnce(): Promise<void> {
+      const pod = await report.trigger();
+      await scraper.run(1);
+      await pod.finish();
+      await scraper.run(11);
+    }
+    await runOnce();
+    await cluster.run('unbind cronjob/report --yes');
+    await cluster.controller.restart();
+    await runOnce();
+    await cluster.stop();
+
+    await runTests(LOST_PROTECTION, [testFiring('short runs', scraper, 1)]);
+  });
+
+  it('ignores a debug container, and fires for a real loss while that container runs', async () => {
+    const { cluster, scraper } = await startWithPolicy();
+    const web = await cluster.deploy('web', { ...protectedOptions, replicas: 3 });
+    await scraper.run(2);
+    await web.pod.debug();
+    await scraper.run(12);
+    const silent = testOf('debug container', scraper.samples, scraper.minute, { [EVER_FIRED]: 0 });
+    await cluster.run('policy monitor web');
+    await scraper.run(12);
+    await cluster.stop();
+
+    await runTests(LOST_PROTECTION, [silent, testFiring('monitor mode', scraper, 1)]);
   });
 });
