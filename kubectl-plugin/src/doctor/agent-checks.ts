@@ -248,7 +248,7 @@ function execIn({ metadata }: Pod): string {
 /** Reports the problems that the metrics of ready agents show, such as a detached eBPF program. */
 export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
   const check = 'agent-metrics';
-  // An agent on standby has let go of the eBPF program and of the runtime. Its metrics would look like faults.
+  // An agent on standby does not serve its node, so its metrics say nothing about enforcement there.
   const standings = standingsOf(facts);
   const scraped = itemsOf(facts.agents)
     .filter((agent) => standings.get(agent) !== 'standby')
