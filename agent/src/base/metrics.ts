@@ -156,6 +156,8 @@ export interface AgentMetrics {
    */
   readonly failures: (place: string) => void;
   setRole(role: AgentRole): void;
+  /** Adds a metric with the pods, as `namespace/name`, to which this agent does not hand the node over again. */
+  observeBarredPods(pods: () => readonly string[]): void;
   /** Adds a metric with the time at which the gRPC certificate expires. */
   observeCertificate(end: () => Date | undefined): void;
   observeExport(isMisconfigured: () => boolean): void;
@@ -239,6 +241,13 @@ export function startMetrics(): AgentMetrics {
     nri: createNriCounters(registry),
     failures,
     setRole: (role) => void (currentRole = role),
+    observeBarredPods: (pods) =>
+      add(
+        'barred_agent_info',
+        'Always 1. The label names the pod of a new agent that failed after it took the node from this agent. This agent does not hand the node to that pod again. Delete the pod to try again.',
+        ['barred_pod'],
+        () => pods().map((pod) => [pod, 1]),
+      ),
     observeCertificate: (end) => observeCertificateEnds(registry, { grpc: end }),
     observeExport: (isMisconfigured) => observeExportSettings(registry, isMisconfigured),
     observeOversizedPods: (source) => observeOversizedPods(addOwned, source),

@@ -18,6 +18,9 @@ import type { AgentMetrics } from '../base/metrics.ts';
 import type { AgentStatus } from '../node/agent-status.ts';
 import type { KernelHandles } from '../node/kernel-side.ts';
 import { NodeAgent } from '../node/node-agent.ts';
+import { toPluginOptions } from '../node/plugin-options.ts';
+import type { NriHandlers } from '../nri/handlers.ts';
+import { createNriPlugin, type NriPlugin } from '../nri/plugin.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 import { PodCache } from '../pods/pod-cache.ts';
 import type { ObserverSources } from '../server/observer-server.ts';
@@ -75,6 +78,11 @@ export function createClusterAgent(parts: {
   kernel: KernelHandles;
   /** The connection to the runtime that this agent made during a handover, before it owned the node. */
   handover?: HandoverConnection | undefined;
+  /**
+   * Whether the agent takes the node back after a handover. It then waits for the runtime's socket without a time
+   * limit. The socket's path is known to be right, and an exit would make Kubernetes delete this agent's pod.
+   */
+  isTakingBack?: boolean;
   violations: KeptLog<NodeViolation>;
   onViolation: (violation: NodeViolation, occurrences: number) => void;
   /** Called when the status that this agent reports to the controller (`sources.node`) may have changed. */
@@ -210,6 +218,21 @@ export function createClusterAgent(parts: {
     failures,
     timings,
   });
+  /** Whether the runtime has sent its list of containers, and the agent has not yet succeeded in binding them. */
+  let hasUnboundList = false;
+  const connect = (handlers: NriHandlers): NriPlugin => {
+    const observed: NriHandlers = {
+      ...handlers,
+      async synchronize(...list) {
+        hasUnboundList = true;
+        await handlers.synchronize(...list);
+        hasUnboundList = false;
+      },
+    };
+    if (handover !== undefined) return handover.toPlugin(observed);
+    const patience = parts.isTakingBack === true ? { firstConnectTimeoutMs: Infinity } : {};
+    return createNriPlugin({ ...toPluginOptions(parts), ...patience, handlers: observed });
+  };
   const node: NodeAgent = new NodeAgent({
     options,
     kernel,
@@ -219,7 +242,7 @@ export function createClusterAgent(parts: {
     log,
     metrics,
     policies: watch,
-    adoptConnection: handover && ((handlers) => handover.toPlugin(handlers)),
+    adoptConnection: connect,
     refusalMemory: handover?.refusalMemory,
     onImplicitChanged: (namespace) => store.update(namespace),
     onStateChange: parts.onNodeChange,
@@ -268,6 +291,7 @@ export function createClusterAgent(parts: {
       await watch.restore(await store.read());
       if (isStopped) return;
       watch.start();
+      health.hasDoneOwnPart = () => !hasUnboundList && watch.countOverdue() === 0;
       void watch.loaded.then(parts.onNodeChange);
       void watch.complete.then(parts.onNodeChange);
       // Start the two periodic tasks now. `node.start` below waits for the container runtime, possibly forever, and the

@@ -12,8 +12,9 @@ import {
   type FakeRequest,
 } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { previewHandover } from '../node/handover.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { createFakePolicyApi, policySpec } from '../testing/fake-policy-api.ts';
+import { createFakePolicyApi, type FakePolicyApi, policySpec } from '../testing/fake-policy-api.ts';
 import { startFakeRuntime, type FakeRuntime, type FakeRuntimePlugin } from '../testing/fake-runtime.ts';
 import { shortTmpdir } from '../testing/short-tmpdir.ts';
 
@@ -56,6 +57,7 @@ interface Agent {
 
 let directory: string;
 let api: FakeApiServer;
+let policies: FakePolicyApi;
 /** Returns whether it has taken the request. */
 let intercept: (request: FakeRequest) => boolean;
 let runtime: FakeRuntime;
@@ -66,7 +68,7 @@ let served: { plugin: FakeRuntimePlugin; syncedAt: number; closedAt: number }[];
 beforeEach(async () => {
   directory = await mkdtemp(join(shortTmpdir(), 'handover-'));
   [agents, served, containers, intercept] = [[], [], [CONTAINER], () => false];
-  const policies = createFakePolicyApi();
+  policies = createFakePolicyApi();
   policies.put('web', policySpec('/bin/server'));
   api = await startFakeApiServer((request) => {
     if (!intercept(request) && !policies.answer(request)) request.reply(404, fakeStatus(404, 'NotFound'));
@@ -169,6 +171,17 @@ async function isReady(agent: Agent): Promise<void> {
   await expect.poll(() => agent.probe('/readyz'), POLL).toBe('200 ok\n');
 }
 
+async function hasRole(agent: Agent, role: string): Promise<void> {
+  await expect.poll(() => agent.metrics(), POLL).toContain(`runtime_enforcer_role{role="${role}"} 1`);
+}
+
+/** An agent on standby is ready too, so this also waits for its role and its connection. */
+async function serves(agent: Agent): Promise<void> {
+  await hasRole(agent, 'owner');
+  await expect.poll(() => agent.metrics(), POLL).toContain('runtime_enforcer_nri_connected 1');
+  await isReady(agent);
+}
+
 it(
   'goes to an agent that asks for it, back when that is killed, and stays with the newest pod',
   { timeout: TEST_MS },
@@ -184,9 +197,8 @@ it(
     expect(served[1]?.syncedAt).toBeLessThan(served[0]?.closedAt ?? 0);
     expect(served[1]?.closedAt).toBe(Infinity);
     expect(await old.probe('/healthz')).toBe('200 ok\n');
-    const [status, ...why] = (await old.probe('/readyz')).split(' ');
-    expect(status).toBe('503');
-    expect(why.join(' ')).toMatch(/^handed this node over to the agent of pod enforcer\/new \(pid \d+/);
+    expect(await old.probe('/readyz')).toBe('200 ok\n');
+    expect(old.log()).toMatch(/handed this node over to the agent of pod enforcer\/new \(pid \d+/);
     // Only the successor reports the stored violation.
     expect(await next.metrics()).toContain('log_keys{log="violations"} 1');
     expect(await next.metrics()).toContain('runtime_enforcer_role{role="owner"} 1');
@@ -195,8 +207,8 @@ it(
     old.child.kill('SIGUSR2');
 
     await next.end('SIGKILL');
-    await isReady(old);
-    const again = await startAgent('new');
+    await serves(old);
+    const again = await startAgent('newer');
     await isReady(again);
 
     await old.end('SIGKILL');
@@ -217,6 +229,126 @@ it(
     await expect(access(join(directory, 'overlap'))).rejects.toThrow();
   },
 );
+
+describe('when an upgrade fails', { timeout: TEST_MS }, () => {
+  const BARRED = 'runtime_enforcer_barred_agent_info{barred_pod="enforcer/new"} 1';
+  const hang = (pod: string) => writeFile(join(directory, `hang-${pod}`), '');
+  const skipThreeMinutes = (agent: Agent) => agent.child.kill('SIGHUP');
+
+  /** Starts a working agent, and a new agent that takes the node and does not finish loading the eBPF program. */
+  async function startHungUpgrade(): Promise<{ old: Agent; next: Agent }> {
+    const old = await startAgent('old');
+    await isReady(old);
+    await hang('new');
+    const next = await startAgent('new');
+    await expect.poll(() => old.log(), POLL).toContain('standing by');
+    await expect.poll(() => next.probe('/readyz'), POLL).toContain('the agent is starting');
+    return { old, next };
+  }
+
+  it('a pod whose agent has exited gets the node only once, and another pod gets it', async () => {
+    const { old, next } = await startHungUpgrade();
+    expect(await old.probe('/readyz')).toBe('200 ok\n');
+    await next.end('SIGKILL');
+    await serves(old);
+    expect(await old.metrics()).toContain(BARRED);
+
+    const connections = served.length;
+    const restarted = await startAgent('new');
+    await expect.poll(() => restarted.probe('/readyz'), POLL).toMatch(/^503 .*delete its pod to try again/);
+    expect(served).toHaveLength(connections);
+    await restarted.end('SIGTERM');
+    await serves(await startAgent('corrected'));
+  });
+
+  it('a barred pod takes the node when the previous agent has ended', async () => {
+    const { old, next } = await startHungUpgrade();
+    await next.end('SIGKILL');
+    await serves(old);
+    await rm(join(directory, 'hang-new'));
+    const restarted = await startAgent('new');
+    await expect.poll(() => restarted.probe('/readyz'), POLL).toContain('delete its pod');
+    await old.end('SIGTERM');
+    await serves(restarted);
+  });
+
+  it('an agent whose start hangs gives the node back after three minutes, without a gap', async () => {
+    const { old, next } = await startHungUpgrade();
+    skipThreeMinutes(old);
+    expect(await old.probe('/readyz')).toBe('200 ok\n');
+    skipThreeMinutes(next);
+    await serves(old);
+    expect(await old.metrics()).toContain(BARRED);
+    expect(served).toHaveLength(3);
+    expect(served[2]?.syncedAt).toBeLessThan(served[1]?.closedAt ?? 0);
+    await expect.poll(() => next.child.signalCode, POLL).toBe('SIGKILL');
+  });
+
+  it('an agent that could not fetch a policy gives the node back, and takes it again once it can', async () => {
+    const old = await startAgent('old');
+    await isReady(old);
+    policies.hasColumns = true;
+    let failures = 0;
+    intercept = ({ url, reply }) => {
+      if (!url.pathname.endsWith('/workloadpolicies/web')) return false;
+      failures++;
+      reply(503, fakeStatus(503, 'ServiceUnavailable'));
+      return true;
+    };
+    const next = await startAgent('new');
+    await expect.poll(() => next.log(), POLL).toContain('has taken over the containers');
+    expect(await next.probe('/readyz')).toContain('1 policies are not loaded yet');
+    skipThreeMinutes(next);
+    await serves(old);
+    await expect.poll(() => next.probe('/readyz'), POLL).toContain('when the API server has listed');
+    expect(await old.metrics()).not.toContain('barred_pod=');
+
+    // The previous agent now waits for the same policy, and that time does not count against its minute.
+    skipThreeMinutes(old);
+    const before = failures;
+    await expect.poll(() => failures, POLL).toBeGreaterThan(before + 3);
+    expect(await old.probe('/readyz')).toBe('200 ok\n');
+    expect(served).toHaveLength(3);
+    intercept = () => false;
+    await serves(next);
+  });
+
+  it('a working agent keeps the node, however long the previous agent stands by', async () => {
+    const old = await startAgent('old');
+    await isReady(old);
+    const next = await startAgent('new');
+    await isReady(next);
+    skipThreeMinutes(next);
+    const self = { pid: 1, pod: 'enforcer/old', version: '0.9.1', takesBack: true } as const;
+    const request = { path: join(directory, 'handover.sock'), self, done: new AbortController().signal };
+    expect(await previewHandover(request)).toMatchObject({ kind: 'refused' });
+  });
+
+  it('the previous agent is ready for only a minute if it cannot take the node back', async () => {
+    const { old, next } = await startHungUpgrade();
+    await hang('old');
+    await next.end('SIGKILL');
+    await hasRole(old, 'starting');
+    expect(await old.probe('/readyz')).toBe('200 ok\n');
+    skipThreeMinutes(old);
+    await expect.poll(() => old.probe('/readyz'), POLL).toMatch(/^503 /);
+  });
+
+  it('the previous agent is not ready if it was not ready at the handover', async () => {
+    Object.assign(policies, { hasColumns: true, gets: 'refused' });
+    const old = await startAgent('old');
+    await expect.poll(() => old.log(), POLL).toContain('agent is ready');
+    await startAgent('new');
+    await hasRole(old, 'standby');
+    expect(await old.probe('/readyz')).toMatch(/^503 hand(ing|ed) this node over/);
+  });
+
+  it('the previous agent is not ready once the node is released', async () => {
+    const { old } = await startHungUpgrade();
+    await writeFile(join(directory, 'state', 'released'), '');
+    await expect.poll(() => old.probe('/readyz'), POLL).toMatch(/^503 /);
+  });
+});
 
 it('leaves the node with an unresponsive owner, and logs it', { timeout: TEST_MS }, async () => {
   const owner = await startAgent('owner');

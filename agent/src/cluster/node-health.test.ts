@@ -12,7 +12,7 @@ it('lists all current reasons for not being ready', () => {
   const health = createNodeHealth();
   const node = { synchronized: false, attached: true, notCalled: undefined as string | undefined };
   let waiting: string | undefined = '3 policies are not loaded yet';
-  Object.assign(health.subjects, { node, policies: { waitingFor: () => waiting } });
+  Object.assign(health.subjects, { node, policies: { waitingFor: () => waiting, unfetched: () => [] } });
   expect(health.ready()).toEqual([
     'waiting for NRI synchronization to complete',
     'waiting for WorkloadPolicy synchronization to complete: 3 policies are not loaded yet',

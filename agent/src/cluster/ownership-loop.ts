@@ -1,9 +1,13 @@
 // Only one agent enforces policies on a node: the "owner", which holds the node's lock. This loop requests the node
 // from the current owner, runs this agent as the owner, and hands the node over when the next agent asks. The code
 // calls one such period of ownership a "term". Outside a term, the agent stands by.
+//
+// An agent that has handed the node over takes it back in two cases: the new agent exits and so frees the lock, or the
+// new agent is not ready in time and agrees to give the node back.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { RunContext } from '../node/run-context.ts';
+import { endsWithin } from '../base/event-loop.ts';
 import { createStopStack, type StopStack } from '../base/stop-stack.ts';
 import type { Ownership } from '../kernel/owner-lock.ts';
 import {
@@ -16,10 +20,19 @@ import {
   handoverPath,
 } from '../node/handover.ts';
 import type { SupportedNode } from '../node/kernel-side.ts';
+import { createHandoverRules } from './handover-rules.ts';
+import type { Unreadiness } from './node-health.ts';
 import type { Succession } from './succession.ts';
 
 const UNREACHABLE_RETRY_MS = 250;
 const UNRESPONSIVE_RETRY_MS = 5_000;
+/** How often an agent on standby asks whether the new agent gives the node back. */
+const TAKE_BACK_RETRY_MS = 2_000;
+/**
+ * How long an agent that gives the node back waits for its own start to end. The start may hang, and may be the reason
+ * why the agent is not ready. The agent then exits, which frees the lock.
+ */
+const HUNG_START_MS = 5_000;
 /**
  * How long the agent still waits for the node's lock after a handover has failed. The other agent may have exited
  * during the handover, and then the lock is about to become free. New containers stay delayed during this wait.
@@ -38,12 +51,14 @@ export interface OwnerPeriod {
   readonly signal: AbortSignal;
   /** Whether the agent is giving up the node because another agent has requested it. */
   readonly isHandingOver: boolean;
+  /** Whether this agent has handed the node to a new agent before this term. */
+  readonly isTakingBack: boolean;
 }
 
 export interface OwnershipLoop {
   /**
    * Requests the node from the agent that owns it, and runs `serve`. After handing the node over, it stands by until
-   * the new agent exits. Rejects if `serve` rejects, or if a component does not stop cleanly.
+   * the new agent fails. Rejects if `serve` rejects, or if a component does not stop cleanly.
    */
   run(): Promise<void>;
   /**
@@ -51,6 +66,8 @@ export interface OwnershipLoop {
    * rejected.
    */
   stop(): Promise<void>;
+  /** Returns the pods of the new agents that have failed, and that do not get the node again. */
+  barredPods(): readonly string[];
 }
 
 /**
@@ -58,6 +75,8 @@ export interface OwnershipLoop {
  * the next agent asks for it. Only the agent with the lock enforces policies.
  * @param serve does the work. If it resolves, the agent releases the lock and takes it again. Its errors are ignored
  *   once the agent has begun to give up the lock.
+ * @param unreadiness returns why this agent is not ready while it holds the lock
+ * @param beforeHandover is called before this agent begins to hand the node to a new agent
  * @param onStandby receives the reason why this agent does not hold the lock, or undefined once it holds the lock
  */
 export function createOwnershipLoop(parts: {
@@ -66,17 +85,18 @@ export function createOwnershipLoop(parts: {
   succession: Pick<Succession, 'prepare' | 'disconnect'>;
   self: AgentIdentity;
   serve: (term: OwnerPeriod) => Promise<void>;
+  unreadiness: () => Unreadiness | undefined;
+  beforeHandover: () => void;
   onStandby: (sentence: string | undefined) => void;
 }): OwnershipLoop {
   const { node, succession, self, serve, onStandby } = parts;
   const { log, termination } = parts.context;
   const path = handoverPath(node.lockPath);
-  /**
-   * The pods of the agents that owned the node before. An agent that restarts in one of them must not take the node
-   * back.
-   */
-  const predecessors = new Set<string>();
-  let mayAsk = true;
+  const rules = createHandoverRules({ self, unreadiness: parts.unreadiness, log });
+  /** Whether this agent has handed the node to a new agent. It then asks for the node only in order to take it back. */
+  let isTakingBack = false;
+  /** The policies that this agent could not fetch when it gave the node back. */
+  let required: readonly string[] = [];
   /**
    * Whether the readiness probe already shows a specific reason why this agent is waiting. If so, the general message
    * that another agent holds the node's lock must not replace that reason.
@@ -89,9 +109,6 @@ export function createOwnershipLoop(parts: {
     hasReason = true;
     onStandby(sentence);
   };
-  const remember = (pods: readonly string[]): void => {
-    for (const pod of pods) if (pod !== self.pod) predecessors.add(pod);
-  };
 
   /**
    * Asks the running agent once to hand the node over to this agent. It first asks whether that agent would agree, and
@@ -99,14 +116,18 @@ export function createOwnershipLoop(parts: {
    */
   const request = async (owned: AbortSignal): Promise<HandoverAnswer> => {
     const isOwned = (): boolean => owned.aborted;
-    const preview = await previewHandover({ path, self, done: owned });
+    const asking = { path, self: isTakingBack ? { ...self, takesBack: true as const } : self, done: owned };
+    const preview = await previewHandover(asking);
     if (preview.kind !== 'accepted') return preview;
-    remember(preview.predecessors);
-    await succession.prepare(owned, standBy);
+    // An agent of 0.9.0 or earlier does not know `takesBack`, and may accept although it works.
+    if (isTakingBack && preview.givesBack === undefined)
+      return { kind: 'refused', reason: 'it keeps the node' };
+    if (!isTakingBack) rules.onAccepted(preview);
+    await succession.prepare(owned, standBy, { isTakingBack, required });
     if (isOwned()) return preview;
-    const answer = await requestHandover({ path, self, done: owned });
+    const answer = await requestHandover(asking);
     if (answer.kind === 'accepted') {
-      remember(answer.predecessors);
+      rules.onAccepted(answer);
       log.info({}, 'the current agent accepted the handover');
       await answer.ended;
     }
@@ -120,6 +141,10 @@ export function createOwnershipLoop(parts: {
     while (!isOwned()) {
       const answer = await request(owned);
       if (isOwned()) return;
+      if (isTakingBack) {
+        await pause(TAKE_BACK_RETRY_MS, owned);
+        continue;
+      }
       switch (answer.kind) {
         case 'accepted':
           log.warn({}, 'the current agent did not complete the handover; will retry');
@@ -141,10 +166,10 @@ export function createOwnershipLoop(parts: {
   const own = async (): Promise<Pick<Ownership, 'release'>> => {
     const owned = new AbortController();
     hasReason = false;
-    const asking = mayAsk ? requestUntilOwned(owned.signal) : Promise.resolve();
+    const asking = requestUntilOwned(owned.signal);
     const onWait = (sentence: string): void => {
       log.warn({}, sentence);
-      if (mayAsk && !hasReason) onStandby(sentence);
+      if (!isTakingBack && !hasReason) onStandby(sentence);
     };
     try {
       return await node.own({ signal: termination, onWait });
@@ -167,13 +192,22 @@ export function createOwnershipLoop(parts: {
       log.error({ err: error, part }, 'an agent component failed to stop');
     }, STOP_RESERVE_MS);
     let isHandingOver = false;
+    let startLimitMs = Infinity;
     let serving: Promise<void> = Promise.resolve();
     let ending: Promise<void> | undefined;
     const end = async (): Promise<void> => {
       socket.stop();
       over.abort();
       await stops.stop();
-      await serving.catch(() => undefined);
+      const isServingOver = await endsWithin(
+        startLimitMs,
+        serving.catch(() => undefined),
+      );
+      if (!isServingOver) {
+        problems.push('the start of the agent');
+        // Node.js waits for its threads at exit. A thread that hangs in a system call would keep the lock taken.
+        process.once('exit', () => process.kill(process.pid, 'SIGKILL'));
+      }
       // Call `stop` a second time. `serve` may have started further components while the first call was running.
       await stops.stop();
       // Close the runtime connection that this agent made in order to take over from the previous agent. Normally a
@@ -192,22 +226,32 @@ export function createOwnershipLoop(parts: {
 
     const socket = createHandoverSocket({
       path,
-      predecessors: () => (self.pod === '' ? [...predecessors] : [...predecessors, self.pod]),
-      refuse: ({ pod }) =>
-        predecessors.has(pod) ? `pod ${pod} has handed this node over before` : undefined,
-      async handOver(successor, taken) {
+      decide: (successor) => rules.decide(successor),
+      async handOver(successor, { givesBack }, taken) {
         isHandingOver = true;
-        log.info({ successor }, 'handing this node over');
+        if (givesBack === undefined) {
+          log.info({ successor }, 'handing this node over');
+          parts.beforeHandover();
+        } else {
+          const problem = parts.unreadiness();
+          log.error(
+            { reason: problem?.reason },
+            'this agent has not become ready; giving the node back to the previous agent',
+          );
+          required = problem?.unfetched ?? [];
+          startLimitMs = HUNG_START_MS;
+        }
         onStandby(`handing this node over to ${describeAgent(successor)}`);
         try {
           await checked();
-          handover.resolve({ successor, taken });
+          handover.resolve({ successor, taken, isGivenBack: givesBack !== undefined });
         } catch (error) {
           handover.reject(error);
           throw error;
         }
       },
     });
+    rules.onOwned();
     await socket.start();
     const { signal } = over;
     if (signal.aborted) return handover.promise;
@@ -215,6 +259,7 @@ export function createOwnershipLoop(parts: {
     serving = serve({
       stops,
       signal,
+      isTakingBack,
       get isHandingOver() {
         return isHandingOver;
       },
@@ -240,8 +285,11 @@ export function createOwnershipLoop(parts: {
         const successor = describeAgent(handover.successor);
         log.info({}, `handed this node over to ${successor}; standing by`);
         onStandby(`handed this node over to ${successor}; taking over again if it ends`);
-        mayAsk = false;
-        await handover.taken;
+        const isTaken = await handover.taken;
+        // An agent that has given the node back asks for it again like a new agent. The previous agent refuses if this
+        // agent has failed.
+        isTakingBack = !handover.isGivenBack;
+        if (isTakingBack && isTaken) rules.onHandedOver(handover.successor);
       }
     },
     async stop() {
@@ -250,12 +298,15 @@ export function createOwnershipLoop(parts: {
       await acquiring?.catch(() => undefined);
       await endCurrent();
     },
+    barredPods: () => rules.barredPods(),
   };
 }
 
 interface Handover {
   readonly successor: AgentIdentity;
-  readonly taken: Promise<void>;
+  readonly taken: Promise<boolean>;
+  /** Whether the node went back to the previous agent, because this agent was not ready. */
+  readonly isGivenBack: boolean;
 }
 
 /** Waits for `ms`, or until the signal aborts. Never rejects. */

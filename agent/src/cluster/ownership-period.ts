@@ -84,6 +84,7 @@ export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Prom
     client,
     kernel,
     handover: parts.succession.connection,
+    isTakingBack: term.isTakingBack,
     violations: store.log,
     health,
     log,
@@ -101,7 +102,7 @@ export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Prom
     export: exporter,
   });
   stops.add('metrics', METRICS_STOP_MS, () => {
-    Object.assign(health, { node: undefined, policies: undefined });
+    Object.assign(health, { node: undefined, policies: undefined, hasDoneOwnPart: undefined });
     metrics.unobserve();
     return Promise.resolve();
   });

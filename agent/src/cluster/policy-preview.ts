@@ -1,8 +1,9 @@
 // Finds out which containers must not start unchecked, for a new agent that does not own its node yet. It watches the
 // policies without loading them into the kernel, and decides by the same rules as the agent that owns the node.
 
+import { setTimeout as delay } from 'node:timers/promises';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { readAgentPod } from '../containers/own-pods.ts';
@@ -15,8 +16,10 @@ import type { RunOptions } from '../options/run-options.ts';
 import { PolicyStateMap } from '../policies/policy-state.ts';
 import { PolicyWatch } from './policy-watch.ts';
 
+const FETCH_CHECK_MS = 250;
+
 export interface PolicyPreview {
-  /** Resolves when the API server has listed the policies. */
+  /** Resolves when the API server has listed the policies, and has delivered those that are `required`. */
   readonly listed: Promise<void>;
   /** Reads the policies that apply to the namespaces of these pods. Waits only briefly, and never rejects. */
   prepare(pods: readonly NriPodSandbox[]): Promise<void>;
@@ -30,8 +33,10 @@ export function startPolicyPreview(parts: {
   readonly options: Pick<RunOptions, 'failOpen' | 'policyFailOpen'>;
   readonly log: Logger;
   readonly failures: (place: string) => void;
+  /** The keys of policies that this agent could not fetch when it last owned the node. */
+  readonly required?: readonly string[];
 }): PolicyPreview {
-  const { client, options, log, failures } = parts;
+  const { client, options, log, failures, required = [] } = parts;
   const implicit = createImplicitPolicies();
   const noStates = new PolicyStateMap();
   const watch = new PolicyWatch({
@@ -64,14 +69,27 @@ export function startPolicyPreview(parts: {
     failOpen: options.failOpen,
     policyFailOpen: options.policyFailOpen,
   });
+  let isStopped = false;
+  const fetchRequired = async (): Promise<void> => {
+    const users = required
+      .map(parsePolicyKey)
+      .map(({ namespace, name }) => ({ namespace, labels: new Map([[POLICY_LABEL, name]]) }));
+    await watch.prepareRunning(users);
+    // The watch retries a failed request by itself, and no longer lists a policy that was deleted.
+    const isWaiting = (): boolean => !isStopped && watch.unfetched().length > 0;
+    while (isWaiting()) await delay(FETCH_CHECK_MS);
+  };
   watch.start();
   return {
-    listed: watch.loaded,
+    listed: watch.loaded.then(fetchRequired),
     async prepare(pods) {
       await Promise.all(pods.map((pod) => watch.prepare(withoutNamedPolicy(pod))));
     },
     isProtected: (pod, container) => rules.settingWhenLate(pod, container)?.isOpen === false,
-    stop: () => watch.stop(),
+    stop() {
+      isStopped = true;
+      return watch.stop();
+    },
   };
 }
 

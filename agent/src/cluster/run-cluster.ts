@@ -104,6 +104,8 @@ export async function runCluster(
     node,
     succession,
     self: identity(cluster),
+    unreadiness: () => health.unreadiness(),
+    beforeHandover: () => health.keepReadiness(options.stateDirectory),
     async serve(term) {
       const mark = await readReleaseFile(options.stateDirectory);
       if (mark === undefined) await enforce(term, parts);
@@ -114,6 +116,7 @@ export async function runCluster(
       metrics.setRole(sentence === undefined ? 'starting' : 'standby');
     },
   });
+  metrics.observeBarredPods(() => terms.barredPods());
   stops.add('term', OWNER_STOP_MS, () => terms.stop());
   await terms.run();
 }

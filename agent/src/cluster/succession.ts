@@ -3,6 +3,7 @@
 
 import { once } from 'node:events';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { endsWithin } from '../base/event-loop.ts';
 import { CONTAINER_LOG_DIRECTORY } from '../containers/kubelet-discovery.ts';
 import type { SupportedNode } from '../node/kernel-side.ts';
 import { createOversizedPods } from '../node/oversized-list.ts';
@@ -17,6 +18,21 @@ const WAITS_FOR_POLICIES =
   'another agent owns this node; this agent asks for the node when the API server has listed the policies';
 const WAITS_FOR_RUNTIME =
   'another agent owns this node; this agent asks for the node when it is connected to the container runtime and no protected container is starting';
+
+/**
+ * How long an agent that takes the node back from a failed agent waits for the list of policies, and then for the
+ * runtime. It goes on without them, because it can still enforce the policies that are in the kernel. The second limit
+ * is longer than the wait for a moment in which no protected container is starting.
+ */
+const TAKE_BACK_LIMITS = { policiesMs: 10_000, runtimeMs: 80_000 };
+
+/** What sets a request for the node apart from the first request of a new agent. */
+export interface Preparation {
+  /** Whether this agent takes the node back from a new agent that has not become ready. */
+  readonly isTakingBack?: boolean;
+  /** The keys of the policies that this agent could not fetch when it last owned the node. It fetches them first. */
+  readonly required?: readonly string[];
+}
 
 export class Succession {
   readonly #context: Pick<RunContext, 'options' | 'log' | 'metrics'>;
@@ -46,7 +62,11 @@ export class Succession {
    * @param owned aborts when this agent has the node's lock or has stopped trying to get it, which ends the preparation
    * @param onWait receives the reason why the agent is not ready yet
    */
-  async prepare(owned: AbortSignal, onWait: (sentence: string) => void): Promise<void> {
+  async prepare(
+    owned: AbortSignal,
+    onWait: (sentence: string) => void,
+    { isTakingBack = false, required = [] }: Preparation = {},
+  ): Promise<void> {
     const { options, log, metrics } = this.#context;
     // The command `agent release` turns enforcement off and leaves a file in the state directory. If that file exists,
     // no agent binds containers, so there is nothing to prepare. A read error can be ignored here, because this agent
@@ -54,12 +74,16 @@ export class Succession {
     const mark = await readReleaseFile(options.stateDirectory).catch(() => undefined);
     if (mark !== undefined || owned.aborted) return;
     onWait(WAITS_FOR_POLICIES);
-    const policies = startPolicyPreview({ client: this.#client, options, log, failures: metrics.failures });
-    const isListed = await Promise.race([
-      policies.listed.then(() => true),
-      once(owned, 'abort').then(() => false),
-    ]);
-    if (!isListed) {
+    const policies = startPolicyPreview({
+      client: this.#client,
+      options,
+      log,
+      failures: metrics.failures,
+      required,
+    });
+    const listed = isTakingBack ? endsWithin(TAKE_BACK_LIMITS.policiesMs, policies.listed) : policies.listed;
+    const mayConnect = await Promise.race([listed.then(() => true), once(owned, 'abort').then(() => false)]);
+    if (!mayConnect) {
       await policies.stop();
       return;
     }
@@ -75,7 +99,9 @@ export class Succession {
       failures: metrics.failures,
     });
     this.#connection = new HandoverConnection({
-      plugin: toPluginOptions(this.#context),
+      // An agent that loses this connection just after it took the node must wait for the runtime. If it exited, the
+      // previous agent would take that for a failure, and would not give it the node again.
+      plugin: { ...toPluginOptions(this.#context), firstConnectTimeoutMs: Infinity },
       policies,
       onUnsynchronized: () => oversized.failed(),
       onRefused(pod, container, reason) {
@@ -87,7 +113,10 @@ export class Succession {
       oversizedPods: () => oversized.pods,
       largestPods: () => oversized.largest,
     });
-    await this.#connection.holdWhenQuiet(owned);
+    const overdue = new AbortController();
+    const timer = isTakingBack ? setTimeout(() => overdue.abort(), TAKE_BACK_LIMITS.runtimeMs) : undefined;
+    await this.#connection.holdWhenQuiet(AbortSignal.any([owned, overdue.signal]));
+    clearTimeout(timer);
     metrics.unobserve();
   }
 

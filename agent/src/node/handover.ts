@@ -2,6 +2,9 @@
 // agent sends a request, the running agent accepts or refuses it, and the new agent confirms. The running agent then
 // stops and releases the node's lock, and the new agent acquires it. If the new agent hangs up without confirming,
 // nothing changes.
+//
+// An agent on standby asks for the node back in the same way, with `takesBack` in its request. An agent that gives the
+// node back adds `givesBack` to its acceptance. Agents of 0.9.0 and earlier ignore both fields.
 
 import { createConnection, type Server, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
@@ -24,6 +27,17 @@ export function handoverPath(lockPath: string): string {
   return join(dirname(lockPath), 'handover.sock');
 }
 
+/** The answer with which the owner of a node agrees to hand the node over. */
+export interface Acceptance {
+  /** The pods of the owner and of the agents that owned the node before it. */
+  readonly predecessors: readonly string[];
+  /**
+   * Set if the owner gives the node back because it is not ready. `isWaiting` is true if the owner only waits for the
+   * container runtime or the API server.
+   */
+  readonly givesBack?: { readonly owner: AgentIdentity; readonly isWaiting: boolean } | undefined;
+}
+
 /** The socket on which the owner of a node receives handover requests. */
 export interface HandoverSocket {
   /** Starts listening. Rejects if the socket cannot be created. */
@@ -34,18 +48,17 @@ export interface HandoverSocket {
 
 /**
  * Creates the running agent's side of the handover protocol.
- * @param refuse returns the reason to refuse a new agent, if there is one
- * @param predecessors returns the pods of this agent and of the agents that owned the node before it
+ * @param decide returns the answer to an agent that asks for the node
  * @param handOver stops this agent's work and releases the lock, and is called at most once. Its argument `taken`
- * resolves when the new agent has acquired the lock or has given up, or at the latest `TAKE_MS` after the release.
+ * resolves with true when the new agent has acquired the lock, has given up or has exited. It resolves with false if
+ * none of that has happened `TAKE_MS` after the release.
  */
 export function createHandoverSocket(parts: {
   path: string;
-  refuse: (successor: AgentIdentity) => string | undefined;
-  predecessors: () => readonly string[];
-  handOver: (successor: AgentIdentity, taken: Promise<void>) => Promise<void>;
+  decide: (successor: AgentIdentity) => Acceptance | { readonly refused: string };
+  handOver: (successor: AgentIdentity, acceptance: Acceptance, taken: Promise<boolean>) => Promise<void>;
 }): HandoverSocket {
-  const { path, refuse, predecessors, handOver } = parts;
+  const { path, decide, handOver } = parts;
   let server: Server | undefined;
   let isOver = false;
 
@@ -59,12 +72,12 @@ export function createHandoverSocket(parts: {
       socket.destroy();
       return;
     }
-    const refused = isOver ? 'another handover is in progress' : refuse(successor);
-    if (refused !== undefined) {
-      socket.end(`${JSON.stringify({ refused })}\n`);
+    const answer = isOver ? { refused: 'another handover is in progress' } : decide(successor);
+    if ('refused' in answer) {
+      socket.end(`${JSON.stringify(answer)}\n`);
       return;
     }
-    socket.write(`${JSON.stringify({ predecessors: predecessors() })}\n`);
+    socket.write(`${JSON.stringify(answer)}\n`);
     // Hand the node over only if the new agent confirms with `GO`. The new agent may only have asked whether a handover
     // is possible. It may also have given up and exited while this process was suspended. In both cases, no agent would
     // take the node over.
@@ -75,11 +88,14 @@ export function createHandoverSocket(parts: {
     isOver = true;
     // Stop listening now, because the new agent will listen on the same path.
     stop();
-    const taken = Promise.withResolvers<undefined>();
-    socket.on('close', () => taken.resolve(undefined));
+    const taken = Promise.withResolvers<boolean>();
+    socket.on('close', () => taken.resolve(true));
     try {
-      await handOver(successor, taken.promise);
-      setTimeout(() => socket.destroy(), TAKE_MS).unref();
+      await handOver(successor, answer, taken.promise);
+      setTimeout(() => {
+        taken.resolve(false);
+        socket.destroy();
+      }, TAKE_MS).unref();
     } catch {
       socket.destroy();
     }
@@ -98,7 +114,7 @@ export function createHandoverSocket(parts: {
 
 export type HandoverAnswer =
   /** The running agent has agreed to hand over. `ended` resolves when either side closes the connection. */
-  | { readonly kind: 'accepted'; readonly predecessors: readonly string[]; readonly ended: Promise<void> }
+  | (Acceptance & { readonly kind: 'accepted'; readonly ended: Promise<void> })
   | { readonly kind: 'refused'; readonly reason: string }
   /** Connecting to the socket failed, for example because the running agent is just starting or exiting. */
   | { readonly kind: 'unreachable' }
@@ -149,7 +165,8 @@ async function ask(parts: HandoverRequest, onAccepted: (socket: Socket) => void)
   if (typeof answer === 'object' && answer !== null) {
     if ('predecessors' in answer && Array.isArray(answer.predecessors)) {
       onAccepted(socket);
-      return { kind: 'accepted', predecessors: answer.predecessors.map(String), ended: ended.promise };
+      const predecessors = answer.predecessors.map(String);
+      return { kind: 'accepted', predecessors, givesBack: readGivesBack(answer), ended: ended.promise };
     }
     if ('refused' in answer) {
       leave();
@@ -158,6 +175,12 @@ async function ask(parts: HandoverRequest, onAccepted: (socket: Socket) => void)
   }
   leave();
   return { kind: 'silent', reason: typeof answer === 'string' ? answer : 'its answer is invalid' };
+}
+
+function readGivesBack(answer: object): Acceptance['givesBack'] {
+  const { givesBack } = answer as { givesBack?: { owner?: unknown; isWaiting?: unknown } | null };
+  const owner = givesBack?.owner;
+  return isIdentity(owner) ? { owner, isWaiting: givesBack?.isWaiting === true } : undefined;
 }
 
 /** Reads the next line from the socket, and parses it as JSON. Rejects if no line arrives within `timeoutMs`. */
@@ -190,6 +213,8 @@ export interface AgentIdentity {
   /** The agent's pod as `namespace/name`, or empty if it is unknown. */
   readonly pod: string;
   readonly version: string;
+  /** Set in the requests of an agent on standby, which wants the node only if the owner has not become ready. */
+  readonly takesBack?: true;
 }
 
 function isIdentity(value: unknown): value is AgentIdentity {

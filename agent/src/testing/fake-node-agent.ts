@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,6 +12,8 @@ import type { SupportedNode } from '../node/kernel-side.ts';
 /**
  * Runs a cluster agent with an in-memory kernel and the agent's flags. The directory `FAKE_NODE` represents the node.
  * SIGUSR2 causes a violation in each container. `FAKE_READ_MS` delays each reading of the kernel's counters.
+ * SIGHUP advances the monotonic clock by three minutes. While the file `hang-POD` exists in `FAKE_NODE`, the agent of
+ * that pod does not finish loading the eBPF program.
  */
 const directory = process.env['FAKE_NODE'] ?? '';
 const readMs = Number(process.env['FAKE_READ_MS'] ?? 0);
@@ -36,6 +39,11 @@ async function hasFilesOpen(pid: number): Promise<boolean> {
 let report = (): void => undefined;
 process.on('SIGUSR2', () => report());
 
+let skippedMs = 0;
+const realNow = performance.now.bind(performance);
+performance.now = () => realNow() + skippedMs;
+process.on('SIGHUP', () => (skippedMs += 180_000));
+
 function fakeFit(): SupportedNode {
   return {
     lockPath,
@@ -44,6 +52,7 @@ function fakeFit(): SupportedNode {
     openCgroupTree: () => createFakeKernel().tree,
     removeEnforcement: () => writeFile(join(directory, 'cleared'), ''),
     async open() {
+      while (existsSync(join(directory, `hang-${process.env['POD_NAME'] ?? ''}`))) await sleep(50);
       await claim();
       const kernel = createFakeKernel();
       report = () => kernel.deliver([...kernel.binder.containers()].map((container) => fakeEvent(container)));
