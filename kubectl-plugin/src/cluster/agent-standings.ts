@@ -5,15 +5,11 @@ import {
   agentStanding,
   type SeenAgent,
 } from '@runtime-enforcer/api/status/nodes/agent-standing';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { createdMsOf, type Pod } from '../base/kube-types.ts';
+import { type AgentMetrics, METRICS_TIMEOUT_MS, metricsOf } from './agent-metrics.ts';
 import { isReady, nodeOf } from './components.ts';
-
-/** The metrics of agents as text, by the `namespace/name` of their pods. An agent may be missing. */
-type AgentMetrics = ReadonlyMap<
-  string,
-  { readonly ok: true; readonly value: string } | { readonly ok: false }
->;
 
 const ROLE = /^runtime_enforcer_role\{role="(\w+)"\} 1$/m;
 const BARRED_POD = /^runtime_enforcer_barred_agent_info\{barred_pod="([^"]+)"\} 1$/gm;
@@ -34,6 +30,17 @@ export function agentStandings(
 export function nodesWithServingAgent(agents: readonly Pod[], metrics: AgentMetrics): ReadonlySet<string> {
   const standings = agentStandings(agents, metrics);
   return new Set(agents.filter((pod) => standings.get(pod) === 'serving').map(nodeOf));
+}
+
+/**
+ * Reads the metrics of the ready agents that may be on standby. Outside an upgrade there are none, and no request is
+ * sent. All agents share one time limit, so that a rollout in a large cluster does not hold up a command.
+ */
+export async function fetchStandbyMetrics(client: ApiClient, agents: readonly Pod[]): Promise<AgentMetrics> {
+  const standings = agentStandings(agents, new Map());
+  const undetermined = agents.filter((pod) => standings.get(pod) === 'undetermined');
+  if (undetermined.length === 0) return new Map();
+  return await metricsOf(client, undetermined, AbortSignal.timeout(METRICS_TIMEOUT_MS));
 }
 
 function toSeenAgent(pod: Pod, metrics: AgentMetrics): SeenAgent {

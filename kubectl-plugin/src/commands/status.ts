@@ -9,10 +9,11 @@ import type { Line } from '../base/line.ts';
 import { printLine } from '../base/terminal.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
+import { metricsOf } from '../cluster/agent-metrics.ts';
+import { fetchStandbyMetrics, nodesWithServingAgent } from '../cluster/agent-standings.ts';
 import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
 import { fetchServerVersion, findComponents, isReady, nodeOf } from '../cluster/components.ts';
 import { ignoreForbidden, listObjects, NODES, PROPOSALS } from '../cluster/objects.ts';
-import { metricsOf } from '../doctor/gather-facts.ts';
 import { findStartedWithoutAgent } from '../doctor/unchecked-containers.ts';
 import { counted, inNamespace, shortList } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
@@ -112,7 +113,7 @@ async function summarize(
     listObjects(client, NODES, undefined).catch(ignoreForbidden),
   ]);
   const { agent: agents, controller: controllers } = components ?? {};
-  const ready = new Set(agents?.filter(isReady).map(nodeOf));
+  const ready = nodesWithServingAgent(agents ?? [], await fetchStandbyMetrics(client, agents ?? []));
   const all = [...policies.values()];
   const sum = (count: (policy: WorkloadPolicy) => number | undefined) =>
     all.reduce((total, policy) => total + (count(policy) ?? 0), 0);

@@ -14,13 +14,15 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { reportError } from '../../base/error-text.ts';
-import type { Event } from '../../base/kube-types.ts';
+import type { Event, Pod } from '../../base/kube-types.ts';
 import {
   type AgentFacts,
   countPodsByPolicy,
   podProtections,
   type ProtectionFacts,
 } from './pod-protection.ts';
+import type { AgentMetrics } from '../../cluster/agent-metrics.ts';
+import { agentStandings, fetchStandbyMetrics } from '../../cluster/agent-standings.ts';
 import { type Components, findComponents, isReady, isTerminating, nodeOf } from '../../cluster/components.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import {
@@ -145,13 +147,25 @@ export async function findContainerEvents(
  * the pods of all namespaces.
  */
 export async function findAgents(client: Connection['client']): Promise<AgentFacts> {
-  return toAgentFacts(await findComponents(client).catch(ignoreForbidden));
+  const components = await findComponents(client).catch(ignoreForbidden);
+  return toAgentFacts(components, await fetchStandbyMetrics(client, components?.agent ?? []));
 }
 
-export function toAgentFacts(components: Components | undefined): AgentFacts {
+/**
+ * Returns what the product's pods show about the agents. An agent does not count if `metrics` show that it is on
+ * standby. If its role is not known, it counts, and the statuses of the policies decide: the controller lists a node as
+ * not confirmed unless the agent that owns the node works.
+ */
+export function toAgentFacts(
+  components: Components | undefined,
+  metrics: AgentMetrics = new Map(),
+): AgentFacts {
   const { agent: agents, outage, installedNodes } = components ?? {};
+  const standings = agentStandings(agents ?? [], metrics);
+  const counts = (pod: Pod): boolean =>
+    isReady(pod) && !isTerminating(pod) && standings.get(pod) !== 'standby';
   return {
-    agentNodes: agents && new Set(agents.filter((pod) => isReady(pod) && !isTerminating(pod)).map(nodeOf)),
+    agentNodes: agents && new Set(agents.filter(counts).map(nodeOf)),
     productNamespaces: agents && new Set(agents.map(({ metadata }) => metadata.namespace ?? '')),
     outage,
     installedNodes,
