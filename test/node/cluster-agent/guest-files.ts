@@ -19,7 +19,7 @@ export const COLLECTOR_CERTIFICATES = `${PAYLOAD}/collector-certificates`;
 
 export const DEBUGGER_DIRECTORY = '/run/payload/debugger';
 export const DEBUGGER_PROGRAM = `${DEBUGGER_DIRECTORY}/debugger.mjs`;
-/** The agent of release 0.8.0. */
+/** The agent of the latest release. */
 export const RELEASED_AGENT_DIRECTORY = '/run/payload/released-agent';
 export const ADDON = '/run/payload/agent/enforcer_native.node';
 

@@ -32,6 +32,13 @@ import {
 import { forwardHostPorts, type HostPorts } from './host-network.ts';
 
 const REPLACEMENTS = IS_WHOLE_SUITE ? 10 : 1;
+/** This replacement is a rollback to the latest release. */
+const ROLLBACK = 2;
+const RELEASED_PROGRAM = `${RELEASED_AGENT_DIRECTORY}/agent.mjs`;
+const TITLES = new Map([
+  [1, 'from the latest release'],
+  [ROLLBACK, 'back to the latest release'],
+]);
 const CONTAINER = { name: 'main', command: ['/bin/sh', '-c', '/opt/test/tiny'] };
 const RULES = { executables: { allowed: ['/bin/sh'] } };
 /** The shell's exit code for a program that it may not execute. */
@@ -78,7 +85,7 @@ describe('a replacement of the agent while containers start', () => {
       const metadata = { name: 'cluster-policy', labels: { [CLUSTER_POLICY_LABEL]: 'only-shells' } };
       await createPolicy(`team-${index}`, metadata, { binding: { allPods: true }, defaultRules: RULES });
     }
-    agent = spawn(0, `${RELEASED_AGENT_DIRECTORY}/agent.mjs`);
+    agent = spawn(0, RELEASED_PROGRAM);
     busyPods = new Map([
       ['workload policy', await createPod('jobs', { [POLICY_LABEL]: 'job' })],
       ['cluster policy', await createPod('team-0')],
@@ -98,10 +105,10 @@ describe('a replacement of the agent while containers start', () => {
   });
 
   for (let index = 1; index <= REPLACEMENTS; index++) {
-    const title = index === 1 ? 'from 0.8.0' : `number ${index}`;
+    const title = TITLES.get(index) ?? `number ${index}`;
     it(`runs no forbidden program, refuses no start and fails no other container: ${title}`, async () => {
       const previous = agent;
-      agent = spawn(index, AGENT_PROGRAM);
+      agent = spawn(index, index === ROLLBACK ? RELEASED_PROGRAM : AGENT_PROGRAM);
       if (loops.length === 0) {
         // The loops would slow down the loading of the first successor by minutes, so they begin when it finds the owner.
         await agent.waitForText(['enforces on this node'], 0, BUDGET_MS);

@@ -40,12 +40,10 @@ const VALID_MS = 7_200_000;
 const FILES = ['handover', 'debugger', 'oversized-list', 'agent'];
 /** The files to run, separated by commas. */
 const ONLY_VARIABLE = 'RUNTIME_ENFORCER_SUITE';
-/** The last release whose agent does not connect to the runtime before it asks for the node. */
-const REPLACED_VERSION = '0.8.0';
 
 /**
  * The cluster-agent suite: the shipped agent and debugger in a guest, with an API server and a collector on the host.
- * Its short form only replaces the agent of 0.8.0 while containers start.
+ * Its short form only replaces the agent of the latest release while containers start.
  */
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
@@ -102,8 +100,8 @@ function selectFiles(names = ''): readonly string[] {
 }
 
 async function releasedPayload(): Promise<PayloadItem> {
-  const release = UNTAGGED_RELEASES.find(({ version }) => version === REPLACED_VERSION);
-  if (release === undefined) throw new Error(`tools/release/version.ts has no release ${REPLACED_VERSION}`);
+  const release = UNTAGGED_RELEASES.at(-1);
+  if (release === undefined) throw new Error('tools/release/version.ts lists no release');
   return { path: RELEASED_AGENT_DIRECTORY, source: await releasedGuestAgent(release) };
 }
 
