@@ -12,7 +12,7 @@ import {
   type FakeRequest,
 } from '@runtime-enforcer/kube/testing/fake-api-server';
 import fc from 'fast-check';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { readRunOptions } from '../options/run-options.ts';
 import { startMetrics, type AgentMetrics } from '../base/metrics.ts';
 import { createFakeKernel, fakeReporting, type FakeKernel } from '../testing/fake-kernel.ts';
@@ -128,6 +128,23 @@ function container(id: string, more: Partial<NriContainer> = {}): NriContainer {
 }
 const stateOf = (name: string) => kernel.table.state(`shop/${name}`);
 const boundState = (id: string) => kernel.binder.container(id)?.state;
+
+it('only waits while the runtime is silent, and has failed if it cannot bind the containers', async () => {
+  expect(health.unreadiness()).toMatchObject({ isWaiting: false });
+  const starting = agent.start();
+  const plugin = await runtime.accept();
+  expect(health.unreadiness()).toMatchObject({ isWaiting: true });
+
+  const reconcile = vi.spyOn(kernel.binder, 'reconcile').mockRejectedValue(new Error('the map is broken'));
+  await plugin.configure();
+  await expect(plugin.synchronize([], [])).rejects.toThrow();
+  expect(health.unreadiness()).toMatchObject({ isWaiting: false });
+
+  reconcile.mockRestore();
+  plugin.hangUp();
+  await Promise.all([runtime.serve(), starting]);
+  expect(health.unreadiness()).toBeUndefined();
+});
 
 describe('an API server', () => {
   it('that never responds delays the NRI connection, but no container start', async () => {

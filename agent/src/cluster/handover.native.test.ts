@@ -109,6 +109,7 @@ async function startAgent(pod: string, env: Readonly<Record<string, string>> = {
   const flags = {
     kubeconfig: join(directory, 'kubeconfig'),
     'grpc-mtls-enabled': 'false',
+    'log-level': 'debug',
     'nri-socket-path': runtime.socketPath,
     'state-dir': join(directory, 'state'),
     'health-probe-bind-address': `127.0.0.1:${health}`,
@@ -332,6 +333,22 @@ describe('when an upgrade fails', { timeout: TEST_MS }, () => {
     expect(await old.probe('/readyz')).toBe('200 ok\n');
     skipThreeMinutes(old);
     await expect.poll(() => old.probe('/readyz'), POLL).toMatch(/^503 /);
+  });
+
+  it('the previous agent stays ready while it waits for the runtime to return', async () => {
+    const { old, next } = await startHungUpgrade();
+    await runtime.close();
+    await next.end('SIGKILL');
+    await expect.poll(() => old.log(), POLL).toContain('not connected to the container runtime');
+    skipThreeMinutes(old);
+    // The agent tries to connect at least once after the clock has advanced, and logs each attempt.
+    const countAttempts = (): number => old.log().split('not connected to the container runtime').length;
+    const before = countAttempts();
+    await expect.poll(countAttempts, POLL).toBeGreaterThan(before + 1);
+    expect(await old.probe('/readyz')).toBe('200 ok\n');
+    runtime = await startFakeRuntime({ socketPath: runtime.socketPath, requestTimeoutMs: 60_000 });
+    void serve();
+    await serves(old);
   });
 
   it('the previous agent is not ready if it was not ready at the handover', async () => {

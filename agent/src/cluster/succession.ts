@@ -104,9 +104,9 @@ export class Succession {
       plugin: { ...toPluginOptions(this.#context), firstConnectTimeoutMs: Infinity },
       policies,
       onUnsynchronized: () => oversized.failed(),
-      onRefused(pod, container, reason) {
+      onRefused(pod, container, reason, startsUnchecked) {
         metrics.counters.add('containers_refused');
-        notices.refused?.(pod, container, reason);
+        notices.refused?.(pod, container, reason, startsUnchecked);
       },
     });
     metrics.observeOversizedPods({
