@@ -46,6 +46,7 @@ export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly 
       metrics.observe(UNREAD);
       metrics.observeReports(UNREAD);
       metrics.observeServer(UNREAD);
+      metrics.observeBarredPods(UNREAD);
       metrics.observeCertificate(UNREAD);
       metrics.observeExport(UNREAD);
       metrics.stop();
