@@ -15,6 +15,7 @@ export const run: RunSuite = async (report) => {
   await runWholeCluster('pipeline', report);
   await runWholeCluster('full-disk', report, { withoutCollector: true });
   await runWholeCluster('workloads', report);
+  await runWholeCluster('failed-upgrades', report, { withoutCollector: true });
   await runWholeCluster('no-validator', report);
   return await runWholeCluster('faults', report, { newestContainerd: true, nextAgent: true });
 };
