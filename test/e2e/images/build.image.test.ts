@@ -107,9 +107,14 @@ describe.each(NAMES)('the image of the %s', (name) => {
     expect(
       readFileSync(join(image(name).root, `usr/share/doc/runtime-enforcer/${name}.cdx.json`), 'utf8'),
     ).toBe(text);
-    const { components } = JSON.parse(text) as {
-      components: { name: string; version: string; purl: string; licenses?: unknown[] }[];
+    const bill = JSON.parse(text) as {
+      components: { type: string; name: string; version: string; purl: string; licenses?: unknown[] }[];
     };
+    const release = readFileSync(join(image(name).root, 'etc/debian_version'), 'utf8').trim();
+    expect(bill.components.filter(({ type }) => type !== 'library')).toMatchObject([
+      { type: 'operating-system', name: 'debian', version: release },
+    ]);
+    const components = bill.components.filter(({ type }) => type === 'library');
     const documents = join(image(name).root, 'usr/share/doc');
     const thirdParty = readFileSync(join(documents, 'runtime-enforcer/THIRD-PARTY-LICENSES'), 'utf8');
     for (const { name: component, version, purl, licenses } of components) {
@@ -119,7 +124,8 @@ describe.each(NAMES)('the image of the %s', (name) => {
         expect(status).toContain(`Version: ${version}\n`);
       } else {
         expect(licenses, component).toHaveLength(1);
-        if (purl.startsWith('pkg:npm/')) expect(thirdParty).toContain(`${component} ${version} (`);
+        // The licence of Node.js has a file of its own, which is checked below.
+        if (component !== 'node') expect(thirdParty).toContain(`${component} ${version} (`);
       }
     }
     const kinds = new Set(components.map(({ purl }) => /^pkg:(\w+)\//.exec(purl)?.[1]));

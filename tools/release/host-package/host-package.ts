@@ -89,7 +89,6 @@ async function writeProgram(directory: string, architecture: Architecture): Prom
   }
   return await createBillOfMaterials(NAME, PRODUCT_VERSION, {
     kind: 'package',
-    debian: [],
     architecture: architecture.name,
     nodeVersion: node.version,
     npmPackages: packages,

@@ -8,7 +8,7 @@ import { type Architecture, hostArchitecture } from '../../host/architecture.ts'
 import { createBaseLayer, CA_CERTIFICATES, NODE_IN_IMAGE, createNodeLayer } from './base-layer.ts';
 import { createBillOfMaterials } from './bill-of-materials.ts';
 import { ADDON_FILE, crossBuildAddon } from './cross-build.ts';
-import { debianPackages, type UnpackedPackages } from './debian-packages.ts';
+import { debianPackages, debianRelease, type UnpackedPackages } from './debian-packages.ts';
 import { nodeRuntime, NODE_ENVIRONMENT } from './node-runtime.ts';
 import { type ImageDefaults, createImageLayer, createOciImage } from './oci-image.ts';
 import { packageFiles, packagesOf } from './package-files.ts';
@@ -63,6 +63,7 @@ export async function buildImages(
     const part = await programPart(program, architecture, packages, base.packages, node.version);
     parts.push({ ...image, ...part });
   }
+  progress(`compressing the layers for ${architecture.name}`);
   const shared = [
     await createImageLayer(base.entries, 'gzip'),
     await createImageLayer(await createNodeLayer(node), 'gzip'),
@@ -143,7 +144,10 @@ async function programPart(
     const debian = [...new Set([...basePackages, ...packagesOf(libraries)])].toSorted();
     const bill = await createBillOfMaterials(program.name, PRODUCT_VERSION, {
       kind: 'image',
-      debian: packages.packages.filter(({ name }) => debian.includes(name)),
+      debian: {
+        release: await debianRelease(packages),
+        packages: packages.packages.filter(({ name }) => debian.includes(name)),
+      },
       architecture: architecture.name,
       nodeVersion,
       npmPackages,

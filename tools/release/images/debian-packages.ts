@@ -64,3 +64,8 @@ export async function debianPackages(
     },
   };
 }
+
+/** Returns the number of the Debian release to which the packages belong, such as `13.1`. */
+export async function debianRelease(packages: UnpackedPackages): Promise<string> {
+  return (await readFile(join(packages.directoryOf('base-files'), 'etc/debian_version'), 'utf8')).trim();
+}

@@ -70,7 +70,6 @@ async function packageFor(platform: Platform, bundle: Bundle, output: string): P
   await (platform.os === 'windows' ? writeZip : writeTarGz)(archive, directory, files);
   const bill = await createBillOfMaterials('kubectl-runtime_enforcer', PRODUCT_VERSION, {
     kind: 'package',
-    debian: [],
     architecture: platform.arch,
     nodeVersion: node.version,
     npmPackages: [...new Set(bundle.packages)],
