@@ -1,5 +1,6 @@
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { withCleanUp } from './clean-up.ts';
 
 const STDERR_TAIL_CHARACTERS = 4_000;
 const SHOWN_COMMAND_CHARACTERS = 300;
@@ -8,6 +9,8 @@ export interface HostCommandOptions {
   cwd?: string;
   /** Variables that the command gets in addition to the environment of this process. */
   env?: Readonly<Record<string, string>>;
+  /** Runs the command in a session of its own, so that neither Ctrl-C nor the closing of the terminal interrupts it. */
+  detached?: boolean;
 }
 
 /**
@@ -39,6 +42,7 @@ export async function runHostCommand(
   const [program, ...args] = argv;
   const child = spawn(program, args, {
     cwd: options.cwd,
+    detached: options.detached,
     env: { ...process.env, ...options.env },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
@@ -60,12 +64,21 @@ export async function runHostCommand(
   });
 }
 
-/** Runs a host command with the standard input and output of this process. Throws if it fails. */
+/**
+ * Runs a host command with the standard input and output of this process. Throws if it fails. If a signal ends this
+ * process, the command gets SIGTERM.
+ */
 export async function runOnTerminal(
   [program, ...args]: readonly [string, ...string[]],
   { env }: Pick<HostCommandOptions, 'env'> = {},
 ): Promise<void> {
-  const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: 'inherit' });
-  const [code] = (await once(child, 'exit')) as [number | null];
+  let child: ChildProcess | undefined;
+  const [code] = await withCleanUp(
+    async () => {
+      child = spawn(program, args, { env: { ...process.env, ...env }, stdio: 'inherit' });
+      return (await once(child, 'exit')) as [number | null];
+    },
+    () => child?.kill(),
+  );
   if (code !== 0) throw new Error(`\`${program} ${args[0] ?? ''}\` failed; see its output above`);
 }

@@ -1,5 +1,4 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '@runtime-enforcer/api/base/errors';
 import { DOCKER_HUB, toImageReference } from '@runtime-enforcer/kubectl-plugin/image/reference';
@@ -8,6 +7,7 @@ import {
   findCredentials,
   TOKEN_USER,
 } from '@runtime-enforcer/kubectl-plugin/image/registry-credentials';
+import { withTemporaryDirectory } from '../host/clean-up.ts';
 
 /** The location in a registry, such as `registry.example/team`, below which each image has its own repository. */
 export interface RegistryPath {
@@ -87,12 +87,9 @@ export async function withRegistryLogin<Result>(
       ? { auth: btoa(`${TOKEN_USER}:`), identitytoken: found.secret }
       : found && { auth: Buffer.from(`${found.username}:${found.secret}`).toString('base64') };
   const auths = { [host === DOCKER_HUB ? 'https://index.docker.io/v1/' : host]: login };
-  const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-login-'));
-  try {
+  return await withTemporaryDirectory('runtime-enforcer-login-', async (directory) => {
     const file = join(directory, 'config.json');
     await writeFile(file, JSON.stringify({ auths }), { mode: 0o600 });
     return await use(file);
-  } finally {
-    await rm(directory, { recursive: true });
-  }
+  });
 }

@@ -14,8 +14,8 @@ RUN case "$RUNTIME_ENFORCER_DEBIAN_MIRROR" in http://*) \
 COPY tools/host/with-setup.sh tools/host/
 ARG ARCHIVE_ARCHITECTURE
 ENV ARCHIVE_ARCHITECTURE=$ARCHIVE_ARCHITECTURE
-RUN apt-get -qq update && DEBIAN_FRONTEND=noninteractive \
-  apt-get -qq install -y --no-install-recommends $(tools/host/with-setup.sh --for release --missing) > /dev/null
+RUN apt-get -q update && DEBIAN_FRONTEND=noninteractive \
+  apt-get -q install -y --no-install-recommends $(tools/host/with-setup.sh --for release --missing)
 
 COPY . .
 ENTRYPOINT ["tools/host/with-setup.sh", "--for", "release", "node", "tools/release/images/main.ts"]

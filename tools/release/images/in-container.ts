@@ -1,5 +1,6 @@
 import { mkdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
+import { withCleanUp } from '../../host/clean-up.ts';
 import { runHostCommand, runOnTerminal } from '../../host/host-command.ts';
 import { printProgress } from '../../host/progress.ts';
 import { REPOSITORY } from '../../host/repository.ts';
@@ -67,30 +68,46 @@ async function buildInContainer(
     REPOSITORY,
   );
   const variables = [...RUN_VARIABLES, ...Object.keys(files).map((name) => `${name}=/tmp/${name}`)];
-  const created = await runHostCommand([
-    ENGINE,
-    'create',
+  const options = [
     network,
+    // Without this option, Podman would wait 10 s before it removes a running container.
+    '--stop-timeout=0',
     `--volume=${CACHE_VOLUME}:/root/.cache`,
     ...variables.map((variable) => `--env=${variable}`),
-    BUILDER,
-    ...process.argv.slice(2),
-    `--output=${directory}`,
-  ]);
-  const container = created.trim();
-  // Ctrl-C also reaches the engine, which stops the build. This process ignores it and stays to remove the container,
-  // because the container holds the registry credentials.
-  process.on('SIGINT', () => undefined);
-  try {
-    for (const [name, file] of Object.entries(files)) {
-      await runEngine('cp', await realpath(file), `${container}:/tmp/${name}`);
-    }
-    await runEngine('start', '--attach', container);
-    await mkdir(directory, { recursive: true });
-    await runEngine('cp', `${container}:${directory}/.`, directory);
-  } finally {
-    await runHostCommand([ENGINE, 'rm', '--force', container]);
-  }
+  ];
+  await withContainer(
+    [...options, BUILDER, ...process.argv.slice(2), `--output=${directory}`],
+    async (container) => {
+      for (const [name, file] of Object.entries(files)) {
+        await runEngine('cp', await realpath(file), `${container}:/tmp/${name}`);
+      }
+      await runEngine('start', '--attach', container);
+      await mkdir(directory, { recursive: true });
+      await runEngine('cp', `${container}:${directory}/.`, directory);
+    },
+  );
+}
+
+/**
+ * Creates a container, calls `use` with its ID, and removes the container, even if a signal ends this process. The
+ * removal is what stops an interrupted build, because process 1 of a container ignores the signals that the engine
+ * forwards to it.
+ */
+async function withContainer(
+  args: readonly string[],
+  use: (container: string) => Promise<void>,
+): Promise<void> {
+  // Ctrl-C must reach neither command. An interrupted `create` could leave a container whose ID is unknown, and an
+  // interrupted `rm` could leave a container that holds the registry's credentials.
+  const options = { detached: true };
+  let created: Promise<string>;
+  await withCleanUp(
+    async () => {
+      created = runHostCommand([ENGINE, 'create', ...args], options);
+      await use((await created).trim());
+    },
+    async () => await runHostCommand([ENGINE, 'rm', '--force', (await created).trim()], options),
+  );
 }
 
 await runScript('images', USAGE, async () => {

@@ -1,6 +1,6 @@
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { withTemporaryDirectory } from '../../host/clean-up.ts';
 import { runHostCommand } from '../../host/host-command.ts';
 import { REPOSITORY } from '../../host/repository.ts';
 
@@ -24,8 +24,7 @@ export async function withNetworkFiles(
   const authorityFiles = [...new Set([SSL_CERT_FILE, NODE_EXTRA_CA_CERTS, cafile])].flatMap((file) =>
     file ? [file] : [],
   );
-  const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-network-'));
-  try {
+  await withTemporaryDirectory('runtime-enforcer-network-', async (directory) => {
     const [npmrc, authorities] = [join(directory, 'npmrc'), join(directory, 'ca.crt')];
     await writeFile(npmrc, `${[...settings, ...(await readLogin(userconfig, registry))].join('\n')}\n`, {
       mode: 0o600,
@@ -36,9 +35,7 @@ export async function withNetworkFiles(
     // /etc/ssl/certs.
     const trust = { SSL_CERT_FILE: authorities, NODE_EXTRA_CA_CERTS: authorities };
     await use({ npm_config_userconfig: npmrc, ...(certificates.length > 0 && trust) });
-  } finally {
-    await rm(directory, { recursive: true });
-  }
+  });
 }
 
 /** Returns the value of an npm setting, or undefined if it is not set or npm hides it because it holds a password. */

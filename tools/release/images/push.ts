@@ -1,8 +1,8 @@
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { ARCHITECTURES } from '../../host/architecture.ts';
+import { withTemporaryDirectory } from '../../host/clean-up.ts';
 import { runHostCommand } from '../../host/host-command.ts';
 import { printProgress } from '../../host/progress.ts';
 import type { RegistryPath } from '../registry.ts';
@@ -54,8 +54,7 @@ async function pushIndex(
   images: readonly BuiltImage[],
   { registry, loginFile }: PushOptions,
 ): Promise<string> {
-  const layout = await mkdtemp(join(tmpdir(), 'runtime-enforcer-layout-'));
-  try {
+  return await withTemporaryDirectory('runtime-enforcer-layout-', async (layout) => {
     const manifests: Descriptor[] = [];
     for (const { tarPath } of images) {
       await runHostCommand(['tar', '-xf', tarPath, '-C', layout]);
@@ -75,9 +74,7 @@ async function pushIndex(
     const target = `docker://${repository}:${PRODUCT_VERSION}`;
     await runHostCommand(['skopeo', '--insecure-policy', 'copy', ...flags, `oci:${layout}`, target]);
     return descriptor.digest;
-  } finally {
-    await rm(layout, { recursive: true });
-  }
+  });
 }
 
 /**
