@@ -21,6 +21,7 @@ jobs:
           - features
           - compat archives git
           - packages registry images collector
+          - engines
           - ui demo native nri
           - kernel
           - runtime cluster-agent host-package

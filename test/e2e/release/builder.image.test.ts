@@ -1,13 +1,13 @@
 import { existsSync } from 'node:fs';
-import { chmod, cp, readdir, readFile, realpath, rm, stat, symlink } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { chmod, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { expect, it, onTestFinished } from 'vitest';
 import { hostArchitecture } from '../../../tools/host/architecture.ts';
-import { bootstrapDebian } from '../../../tools/host/debian.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { NODE_BINARY, REPOSITORY } from '../../../tools/host/repository.ts';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { LOGIN, startRegistries } from '../../cluster/registry/registry-server.ts';
+import { createBuilderBase } from '../../harness/images/builder-base.ts';
 import { writeFiles } from '../../harness/images/debian-layer.ts';
 import { createRunDirectory } from '../../harness/vm/run-directory.ts';
 import { unpackImage } from '../images/unpacked-image.ts';
@@ -32,6 +32,12 @@ events_logger = "file"
 [containers]
 default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
 `;
+/** Pushes to `$0`, sends SIGTERM to npm once the build's container runs, and prints npm's exit code. */
+const INTERRUPTED_BUILD = `mkdir ~/tmp
+TMPDIR=~/tmp npm run images -- --push "$0" > ~/log 2>&1 &
+until grep -qs 'installing npm packages' ~/log; do kill -0 $!; sleep 0.2; done
+kill $!
+wait $! || echo $?`;
 
 async function installPodman(): Promise<void> {
   if (['/usr/bin/podman', '/usr/sbin/runc', '/usr/bin/newuidmap'].every((file) => existsSync(file))) return;
@@ -39,23 +45,6 @@ async function installPodman(): Promise<void> {
   await runHostCommand(['apt-get', 'install', ...flags, 'podman', 'runc', 'uidmap'], {
     env: { DEBIAN_FRONTEND: 'noninteractive' },
   });
-}
-
-/** Like the Dockerfile's default base: Debian 12 with Node and npm, and without authorities. Writes `ROOT.tar`. */
-async function createBase(root: string): Promise<void> {
-  const architecture = hostArchitecture().name;
-  await bootstrapDebian({
-    suite: 'bookworm',
-    variant: 'minbase',
-    architecture,
-    packages: ['apt'],
-    target: root,
-  });
-  const npm = await realpath((await runHostCommand(['sh', '-c', 'command -v npm'])).trim());
-  await cp(dirname(dirname(npm)), join(root, 'usr/local/lib/npm'), { recursive: true });
-  await symlink('../lib/npm/bin/npm-cli.js', join(root, 'usr/local/bin/npm'));
-  await cp(NODE_BINARY, join(root, 'usr/local/bin/node'));
-  await runHostCommand(['tar', '-C', root, '--exclude=./dev/*', '-cf', `${root}.tar`, '.']);
 }
 
 /** Gives a user `home`, with a copy of the sources. Returns a function that runs a command there as that user. */
@@ -94,7 +83,7 @@ it('builds and pushes with Podman as a user without root, with the login and the
     await rm(directory, { recursive: true });
   });
   const [home, base] = [join(directory, 'home'), join(directory, 'base')];
-  await createBase(base);
+  await createBuilderBase(base);
   const auths = { [registries.basic]: { auth: btoa(LOGIN) } };
   await writeFiles(home, { '.docker/config.json': JSON.stringify({ auths }) });
   const asUser = await createUser(home, {
@@ -149,4 +138,8 @@ it('builds and pushes with Podman as a user without root, with the login and the
     'runtime-enforcer-cache',
   );
   expect(await readdir(join(cache.trim(), 'npm'))).toContain('_cacache');
+
+  expect(await asUser('sh', '-ec', INTERRUPTED_BUILD, `${registries.basic}/built`)).toBe('143\n');
+  expect(await asUser('podman', 'ps', '--all', '--quiet')).toBe('');
+  expect(await readdir(join(home, 'tmp'))).not.toContainEqual(expect.stringMatching(/^runtime-enforcer-/));
 });

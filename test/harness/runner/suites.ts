@@ -54,6 +54,7 @@ export const SUITES: readonly Suite[] = [
   { name: 'nri', level: 'node', tier: 'rest' },
 
   { name: 'images', level: 'e2e', tier: 'by-name' },
+  { name: 'engines', level: 'e2e', tier: 'by-name' },
   { name: 'collector', level: 'e2e', tier: 'by-name' },
   { name: 'walk-through', level: 'e2e', tier: 'first' },
   { name: 'installation', level: 'e2e', tier: 'by-name' },
