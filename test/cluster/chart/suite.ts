@@ -13,7 +13,7 @@ import { helmBinary } from '../../../tools/host/helm-binary.ts';
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'the documented commands, the routes of alerts and the upgrades of the FlowSchema run by name: npm test -- chart',
+      'the documented commands, the routes of alerts, the upgrades of the FlowSchema and the migration from Kubewarden run by name: npm test -- chart',
     );
   // Build the tools first, with progress output and outside the test timeouts.
   await helmBinary(printProgress);
@@ -24,7 +24,8 @@ export const run: RunSuite = async (report, scope) => {
   for (const program of ['kube-apiserver', 'kubectl'] as const)
     await kubernetesBinary(program, printProgress);
   await foreignResources(printProgress);
-  const omitted = scope === 'part' ? ['--exclude', '**/{documents,routes,flow-control}.chart.test.ts'] : [];
+  const omitted =
+    scope === 'part' ? ['--exclude', '**/{documents,routes,flow-control,kubewarden}.chart.test.ts'] : [];
   return await runVitestSuite(report, [
     '--config',
     join(import.meta.dirname, 'vitest.config.ts'),
