@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises';
+import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { listOf, textOf, textsOf, unchecked } from '../../../kubectl-plugin/src/base/kube-types.ts';
 import { beforeAll, expect, it } from 'vitest';
@@ -70,4 +70,31 @@ it('checks the output of Helm and kustomize', async () => {
   const commands = documentBlocks(section).flatMap(typedCommands);
   expect(commands).toHaveLength(2);
   for (const command of commands) expect(await run(command)).toContain('12 passed, 0 failed, 0 warnings');
+});
+
+it('leaves out the test pod of a new chart, and still checks a hook that an installation runs', async () => {
+  const command = BLOCKS.flatMap(typedCommands).find((each) => each.startsWith('helm template ')) ?? '';
+  const values = {
+    image: { repository: `${open}/shop`, tag: '1.0' },
+    podLabels: { 'runtimeenforcer.kubewarden.io/policy': 'shop' },
+  };
+  const inNewDirectory = async (script: string, code?: number) => await run(`cd new; ${script}`, code);
+  await mkdir(join(home, 'new'));
+  await inNewDirectory('helm create chart');
+  const defaults = parse(await readFile(join(home, 'new/chart/values.yaml'), 'utf8')) as object;
+  await write('new/chart/values.yaml', JSON.stringify({ ...defaults, ...values }));
+  await inNewDirectory(
+    'helm template shop ./chart -s templates/deployment.yaml | kubectl runtime-enforcer generate workload -f - > policy.yaml',
+  );
+  expect(await inNewDirectory('helm template shop ./chart')).toContain('shop-chart-test-connection');
+  expect(await inNewDirectory(command)).toContain(' 0 failed');
+
+  const migration = {
+    apiVersion: 'batch/v1',
+    kind: 'Job',
+    metadata: { name: 'migrate', annotations: { 'helm.sh/hook': 'pre-install' } },
+    spec: { template: { spec: { containers: [{ name: 'app', image: `${open}/shop:1.0` }] } } },
+  };
+  await write('new/chart/templates/migration.yaml', JSON.stringify(migration));
+  expect(await inNewDirectory(command, 1)).toMatch(/Job migrate.*no policy applies/s);
 });
