@@ -1,8 +1,13 @@
 import { Readable } from 'node:stream';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { ConnectionError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
 import type { Connection } from '../cluster/connection.ts';
+import { PODS, POLICIES } from '../cluster/objects.ts';
+import { componentPod } from '../testing/component-pod.ts';
+import { createFakeCluster } from '../testing/fake-cluster.ts';
+import { itemsOf } from './facts.ts';
 import { gatherFacts } from './gather-facts.ts';
 
 const AGENT = {
@@ -50,6 +55,36 @@ const refuse = async (path: string): Promise<Readable> =>
   await Promise.reject(new ConnectionError(`GET ${path}`, new Error('EOF')));
 
 describe('gatherFacts', () => {
+  it.each([
+    ['owner', true],
+    ['standby', false],
+  ])('decides from the role %s whether a ready agent confirms its pods', async (role, isConfirmed) => {
+    const cluster = createFakeCluster();
+    const agent = componentPod('agent');
+    cluster.put(PODS, { ...agent, spec: AGENT.spec, status: { ...agent.status, phase: 'Running' } });
+    cluster.put(POLICIES, {
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      metadata: { name: 'web' },
+      spec: { mode: 'protect', defaultRules: {} },
+      status: { phase: 'Ready', observedGeneration: 1, totalNodes: 1, successfulNodes: 1 },
+    });
+    cluster.put(PODS, {
+      metadata: { name: 'web-0', labels: { [POLICY_LABEL]: 'web' } },
+      spec: { nodeName: 'node-1', containers: [{ name: 'app' }] },
+      status: { phase: 'Running' },
+    });
+    const stream = async () => await text(`runtime_enforcer_role{role="${role}"} 1\n`);
+    const client = { ...cluster.api.client, stream };
+    const { pods } = await gatherFacts({
+      client,
+      namespace: 'shop',
+      close: async () => await Promise.resolve(),
+    });
+    const web = itemsOf(pods).find(({ podName }) => podName === 'web-0') ?? expect.fail();
+    expect(web.enforcementProblem).toBe(isConfirmed ? undefined : 'notConfirmed');
+  });
+
   it('reads the metrics of an agent over TLS', async () => {
     const { asked, known } = await metricsOf(async () => await text('up 1\n'));
     expect(known).toEqual({ ok: true, value: 'up 1\n' });

@@ -51,9 +51,9 @@ import {
   type Secret,
 } from './facts.ts';
 import { listLabelledRevisions } from './lost-protection.ts';
-import { portOf, PRIVILEGED_LABEL } from './platform-checks.ts';
+import { PRIVILEGED_LABEL } from './platform-checks.ts';
 import { fetchLeftoverExceptions, fetchStillMonitored } from './readiness-check.ts';
-import { readStream } from '../base/input-file.ts';
+import { metricsOf } from '../cluster/agent-metrics.ts';
 import { readPodOwners } from '../cluster/pod-owners.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../base/cluster-clock.ts';
@@ -66,11 +66,6 @@ const CRDS: TypedResource<CustomResource> = {
 const ADMISSION = { group: 'admissionregistration.k8s.io', version: 'v1' };
 const SECRETS: TypedResource<Secret> = { group: '', version: 'v1', plural: 'secrets' };
 const MONITORING_GROUP = 'monitoring.coreos.com';
-const METRICS_PORT = 'metrics';
-const METRICS_TIMEOUT_MS = 5_000;
-/** The size limit for an agent's metrics or a pod's log. It is about 100 times the usual size of the metrics. */
-const MAX_METRICS_BYTES = 4 * 1024 * 1024;
-export const PARALLEL_NODES = 16;
 const PARALLEL_NAMESPACES = 8;
 /** The timeout of the request that tests the webhook. It is longer than the API server waits for any webhook. */
 const WEBHOOK_TIMEOUT_MS = 40_000;
@@ -113,7 +108,11 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
   const unreadablePolicies = new Map<string, string>();
   for (const [key, { unreadable }] of policies) if (unreadable) unreadablePolicies.set(key, unreadable.cause);
   const podObjects = await list(PODS, boundPodSelector(policies.values()));
-  const { agentNodes, productNamespaces } = toAgentFacts(components.ok ? components.value : undefined);
+  const agentMetrics = await metricsOf(client, itemsOf(agents));
+  const { agentNodes, productNamespaces } = toAgentFacts(
+    components.ok ? components.value : undefined,
+    agentMetrics,
+  );
   const unlabelledPods = await known(listUnlabelledPods(client, [...policies.values()]));
   const podOwners = await known(readPodOwners(client, [...itemsOf(podObjects), ...itemsOf(unlabelledPods)]));
   const owners = podOwners.ok ? podOwners.value : undefined;
@@ -139,7 +138,7 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     creationFailures,
     privilegedNamespaces,
     webhookFailure,
-    agentMetrics: await metricsOf(client, itemsOf(agents)),
+    agentMetrics,
     monitoring: await known(readMonitoring(client, itemsOf(crds))),
     secrets,
     policies: mapKnown(policyObjects, () => [...policies.values()].filter(isReadable)),
@@ -242,54 +241,6 @@ async function tryWebhook(client: ApiClient, controllers: readonly Pod[]): Promi
     const cause = /failed calling webhook \S+workloadpolicyproposals\S+ (.*)/.exec(serverMessage)?.[1];
     if (cause === undefined) throw error;
     return cause.replace(/^failed to call webhook: Post \S+ /, '');
-  }
-}
-
-/** Scrapes the running agents through the API server's pod proxy. */
-export async function metricsOf(
-  client: ApiClient,
-  agents: readonly Pod[],
-): Promise<ClusterFacts['agentMetrics']> {
-  const running = agents.filter(({ status }) => status?.phase === 'Running');
-  const read = async (agent: Pod) => [objectKey(agent), await scrape(client, agent)] as const;
-  return new Map(await mapInParallel(running, PARALLEL_NODES, read));
-}
-
-/**
- * Reads a response that a pod produces, such as its metrics or its log, as text. Throws if the response exceeds a size
- * limit. `signal` limits the duration.
- */
-export async function readText(client: ApiClient, path: string, signal: AbortSignal): Promise<string> {
-  const content = await readStream(await client.stream({ path, signal }), MAX_METRICS_BYTES);
-  if (content === undefined) throw new Error(`the response exceeds ${MAX_METRICS_BYTES} bytes`);
-  return content.toString();
-}
-
-/**
- * Fetches the metrics of one agent. A failure is returned and not thrown, so that it does not hide the other agents.
- */
-async function scrape(client: ApiClient, agent: Pod): Promise<Known<string>> {
-  const port = portOf(agent, METRICS_PORT);
-  if (port === undefined) return { ok: false, why: `the pod has no port named ${METRICS_PORT}` };
-  const { namespace = '', name } = agent.metadata;
-  const pods = `/api/v1/namespaces/${encodeURIComponent(namespace)}/pods`;
-  const target = `${name}:${port}`;
-  const signal = AbortSignal.timeout(METRICS_TIMEOUT_MS);
-  const read = async (scheme: string): Promise<string> =>
-    await readText(client, `${pods}/${encodeURIComponent(scheme + target)}/proxy/metrics`, signal);
-  try {
-    // Try HTTPS first. If that fails, try plain HTTP, because an agent without certificates serves its metrics that
-    // way.
-    const value = await read('https:').catch(async (error: unknown) => {
-      if (signal.aborted) throw error;
-      return await read('');
-    });
-    return { ok: true, value };
-  } catch (error) {
-    if (error instanceof Error && error.name === 'TimeoutError')
-      return { ok: false, why: `timed out after ${METRICS_TIMEOUT_MS} ms` };
-    const [line = ''] = reportError(error).text.split('\n');
-    return { ok: false, why: line.replace(/^error: /, '') };
   }
 }
 

@@ -14,7 +14,7 @@ import { type Attempt, poll } from '../base/poll.ts';
 import { counted } from '../output/named.ts';
 import type { Finding } from './facts.ts';
 import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
-import { PARALLEL_NODES, readText } from './gather-facts.ts';
+import { PARALLEL_NODES, readText } from '../cluster/agent-metrics.ts';
 import { describePullFailure, findPullFailures, PUSH_COMMAND } from './image-checks.ts';
 import { findPlatformStep } from './platform-steps.ts';
 import { groupsOf } from '../base/groups.ts';

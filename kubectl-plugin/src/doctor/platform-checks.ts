@@ -1,6 +1,7 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { findMissingDriver } from '@runtime-enforcer/api/platform/csi-driver';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { portOf } from '../cluster/agent-metrics.ts';
 import { isReady, isTerminating, namespacesOf, nodeOf } from '../cluster/components.ts';
 import { isFinished, labelsOf, numberOf, type Pod, type Workload } from '../base/kube-types.ts';
 import { chainCommands, shellWord } from '../output/shell-word.ts';
@@ -153,9 +154,4 @@ function daemonSets({ workloads }: ClusterFacts, label: string, value: string): 
   return itemsOf(workloads)
     .filter(({ resource, object }) => resource.kind === 'DaemonSet' && labelsOf(object).get(label) === value)
     .map(({ object }) => object);
-}
-
-export function portOf({ spec }: Pod, name: string): number | undefined {
-  return spec?.containers.flatMap(({ ports }) => ports ?? []).find((port) => port.name === name)
-    ?.containerPort;
 }
