@@ -97,7 +97,15 @@ class Company implements Desk {
     const { story, applications } = this.#world;
     return (
       story.day >= LEAST_FOLLOWED_DAYS &&
-      [...applications].every((each) => each.isProtected || each.needsDecision)
+      [...applications].every((each) => each.isProtected || this.#awaitsDecision(each))
+    );
+  }
+
+  /** The sidecars of a namespace share an image, so a decision that one application needs can hold up the others. */
+  #awaitsDecision({ needsDecision, profile: { hasSidecar, namespace } }: Application): boolean {
+    if (needsDecision || !hasSidecar) return needsDecision;
+    return [...this.#world.applications].some(
+      (each) => each.needsDecision && each.profile.hasSidecar && each.profile.namespace === namespace,
     );
   }
 
@@ -107,7 +115,7 @@ class Company implements Desk {
     if (sentence !== undefined) this.#world.story.report('It ends', 'a further round', `says: ${sentence}`);
     await this.#forEach(async (each) => {
       const pods = await each.examine();
-      if (!each.needsDecision) for (const pod of pods) each.account.checkProtected(pod);
+      if (!this.#awaitsDecision(each)) for (const pod of pods) each.account.checkProtected(pod);
     });
   }
 
