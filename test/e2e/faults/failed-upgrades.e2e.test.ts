@@ -3,7 +3,7 @@
 // containerd has no NRI validator, so it starts containers unchecked while no agent is connected.
 
 import { segmentName } from '@runtime-enforcer/agent/violations/log/log-segment';
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { CHART } from '../../../tools/host/repository.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
@@ -52,6 +52,10 @@ beforeAll(async () => {
   await note('| new agent | attempts in a running container | ran | containers started | unchecked |');
 });
 afterAll(async () => await shortPods.stop());
+// A test that fails can leave a barred pod, which would fail the remaining tests too.
+afterEach(async ({ task }) => {
+  if (task.result?.state === 'fail') await upgrade();
+});
 beforeEach(async () => {
   await waitForAgent(operator);
   previous = await otherPod('');
@@ -100,6 +104,7 @@ async function expectBarred(failed: string): Promise<void> {
   expect((await logOf(previous)).split('handing this node over')).toHaveLength(2);
   expect(await restartsOf(operator, 'agent')).toEqual({ [previous]: 0, [failed]: 1 });
   expect(await operator.plugin('status')).toMatch(/Agents: +1 ready on 1 node$/m);
+  expect((await cluster.user.plugin('doctor')).stdout).toContain(`delete pod ${failed}`);
 }
 
 /** Waits for the rollout, asserts that the running container stayed protected, and notes the figures. */
@@ -130,8 +135,8 @@ it('the previous agent takes the node back from a new agent that runs out of mem
   await upgrade();
   const failed = await otherPod(previous);
   await expectBarred(failed);
-  const reason = '{.status.containerStatuses[0].lastState.terminated.reason}';
-  expect(await operator.kubectl(`get pod ${failed} -o jsonpath=${reason}`)).toBe('OOMKilled');
+  // containerd can miss the kernel's event, and then does not report the container as OOMKilled.
+  expect(await cluster.node.read('dmesg')).toContain('Memory cgroup out of memory: Killed process');
   await upgrade();
   await finish('runs out of memory');
 });
