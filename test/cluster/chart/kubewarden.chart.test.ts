@@ -14,26 +14,26 @@ import { installCustomResources } from '../../harness/control-plane/custom-resou
 const PAGE = readFileSync(join(REPOSITORY, 'docs/start/comparison.md'), 'utf8');
 const OTEL = { endpoint: 'https://collector.example:4317', caSecretName: 'collector-authority' };
 
-/** The keys of Kubewarden's chart that this chart refuses, with a value, and with the key that replaces them. */
-const REFUSED: readonly (readonly [keys: readonly string[], value: unknown, replacement?: string])[] = [
-  [['otel', 'common.otel', 'agent.otel', 'controller.otel', 'debugger.otel'], OTEL, 'global.otel'],
-  [
-    ['agent.imageRegistry', 'controller.imageRegistry', 'debugger.imageRegistry'],
-    'r.example',
-    'global.imageRegistry',
-  ],
-  [
-    [
-      'common.imagePullPolicy',
-      'agent.imagePullPolicy',
-      'controller.imagePullPolicy',
-      'debugger.imagePullPolicy',
-    ],
-    'Always',
-    'global.imagePullPolicy',
-  ],
-  [['namespaceOverride'], 'security'],
-  [['debugger.podDisruptionBudget'], { minAvailable: 1 }],
+/** Keys of Kubewarden's chart that this chart refuses, with a value for them and the key that replaces them. */
+interface RefusedKeys {
+  readonly keys: readonly string[];
+  readonly value: string | object;
+  readonly replacement?: string;
+}
+
+const COMPONENTS = ['agent', 'controller', 'debugger'];
+const below = (groups: readonly string[], key: string): string[] => groups.map((group) => `${group}.${key}`);
+
+const REFUSED: readonly RefusedKeys[] = [
+  { keys: ['otel', ...below(['common', ...COMPONENTS], 'otel')], value: OTEL, replacement: 'global.otel' },
+  { keys: below(COMPONENTS, 'imageRegistry'), value: 'r.example', replacement: 'global.imageRegistry' },
+  {
+    keys: below(['common', ...COMPONENTS], 'imagePullPolicy'),
+    value: 'Always',
+    replacement: 'global.imagePullPolicy',
+  },
+  { keys: ['namespaceOverride'], value: 'security' },
+  { keys: ['debugger.podDisruptionBudget'], value: { minAvailable: 1 } },
 ];
 
 /** Returns chart values that set one key, such as `agent.otel`. */
@@ -41,18 +41,21 @@ function toValues(key: string, value: unknown): object {
   return key.split('.').reduceRight((inner, name) => ({ [name]: inner }), value) as object;
 }
 
-it.each(REFUSED)('names the refused keys %j with their replacement', async (keys, value, replacement) => {
-  const row = PAGE.split('\n').find((line) => line.startsWith(`| \`${keys[0] ?? ''}\``));
-  for (const key of keys) {
-    expect(row).toContain(`\`${key}\``);
-    await expect(renderChart({ values: toValues(key, value) })).rejects.toThrow(key.replace(/.*\./, ''));
-  }
-  if (replacement === undefined) return;
-  expect(row).toContain(`\`${replacement}\``);
-  const agent = workloadsOf(await renderChart({ values: toValues(replacement, value) })).get('agent');
-  for (const text of typeof value === 'string' ? [value] : Object.values(OTEL))
-    expect(JSON.stringify(agent?.pod)).toContain(text);
-});
+it.each(REFUSED)(
+  'names the refused keys $keys with their replacement',
+  async ({ keys, value, replacement }) => {
+    const row = PAGE.split('\n').find((line) => line.startsWith(`| \`${keys[0] ?? ''}\``));
+    for (const key of keys) {
+      expect(row).toContain(`\`${key}\``);
+      await expect(renderChart({ values: toValues(key, value) })).rejects.toThrow(key.replace(/.*\./, ''));
+    }
+    if (replacement === undefined) return;
+    expect(row).toContain(`\`${replacement}\``);
+    const agent = workloadsOf(await renderChart({ values: toValues(replacement, value) })).get('agent');
+    for (const text of typeof value === 'string' ? [value] : Object.values(OTEL))
+      expect(JSON.stringify(agent?.pod)).toContain(text);
+  },
+);
 
 it("says to remove the values of the images, which would start Kubewarden's programs", async () => {
   expect(PAGE).toMatch(/Remove `agent\.image`,\s+`controller\.image`\s+and\s+`debugger\.image`/);

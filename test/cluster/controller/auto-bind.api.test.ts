@@ -110,7 +110,9 @@ async function startOwnerWebhook(owner: object): Promise<void> {
   };
   const path = '/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations';
   await post(path, { metadata: { name: 'owner' }, webhooks: [webhook] });
-  onTestFinished(async () => void (await client.request({ method: 'DELETE', path: `${path}/owner` })));
+  onTestFinished(async () => {
+    await client.request({ method: 'DELETE', path: `${path}/owner` });
+  });
 }
 
 /** Returns an object as admission has changed it, once the webhook has given it this owner. Nothing is stored. */
