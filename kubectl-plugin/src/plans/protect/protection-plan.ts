@@ -1,5 +1,6 @@
 // Builds the plan that `protect cluster` and `protect namespace` share: the questions to the user, the preview, the
 // writes of the policies, and the waits for the nodes.
+import { allRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { isDeepStrictEqual } from 'node:util';
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
@@ -126,7 +127,7 @@ async function planWrites(
     saying(...new Set(writes.flatMap(({ effects }) => effects))),
     report,
     ...writes.map(({ wait }) => wait),
-    { done: writes.every(({ mode }) => mode === 'monitor') ? [NOTHING_DENIED] : [], would: [] },
+    { done: describeMonitorMode(writes), would: [] },
   ];
   const next = [...draft.describeNextSteps(writes)];
   if (readyAfter !== undefined && waiting?.size !== 0)
@@ -166,4 +167,16 @@ function toStep({ verb, handle, current, change, restartsEvidence }: PolicyWrite
     return { write: async () => await createWithRules(handle, current, change(current)) };
   if (verb === 'convert') return { write: async () => await handle.update(change) };
   return { write: async () => await writeRules(handle, change, { restartsEvidence }) };
+}
+
+/** Says what the written policies deny if all of them are in monitor mode, and otherwise returns no line. */
+function describeMonitorMode(writes: readonly PolicyWrite[]): string[] {
+  if (!writes.every(({ mode }) => mode === 'monitor')) return [];
+  // The copy of a cluster policy has another `spec.mode` if an exception sets the mode of its whole namespace.
+  const overrides = writes
+    .flatMap(({ targets }) => targets)
+    .flatMap(({ policy: { spec } }) => [spec, ...allRules(spec).values(), ...(spec.exceptions ?? [])]);
+  return overrides.some(({ mode }) => mode === 'protect')
+    ? ['The policy still denies programs where an exception or the rules of a container set protect mode.']
+    : [NOTHING_DENIED];
 }
