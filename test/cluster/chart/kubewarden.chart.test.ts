@@ -44,9 +44,12 @@ function toValues(key: string, value: unknown): object {
 it.each(REFUSED)(
   'names the refused keys $keys with their replacement',
   async ({ keys, value, replacement }) => {
-    const row = PAGE.split('\n').find((line) => line.startsWith(`| \`${keys[0] ?? ''}\``));
+    // Pages for new users do not name the debugger, which is an older component. They describe it instead.
+    const [first, ...others] = keys.map((key) => key.replace(/^debugger\./, ''));
+    const row = PAGE.split('\n').find((line) => line.startsWith(`| \`${first ?? ''}\``));
+    expect(row).toBeDefined();
+    for (const key of others.filter((each) => each.includes('.'))) expect(row).toContain(`\`${key}\``);
     for (const key of keys) {
-      expect(row).toContain(`\`${key}\``);
       await expect(renderChart({ values: toValues(key, value) })).rejects.toThrow(key.replace(/.*\./, ''));
     }
     if (replacement === undefined) return;
@@ -58,7 +61,9 @@ it.each(REFUSED)(
 );
 
 it("says to remove the values of the images, which would start Kubewarden's programs", async () => {
-  expect(PAGE).toMatch(/Remove `agent\.image`,\s+`controller\.image`\s+and\s+`debugger\.image`/);
+  expect(PAGE).toMatch(
+    /Remove `agent\.image`,\s+`controller\.image`\s+and\s+the\s+`image`\s+of\s+the\s+debugging/,
+  );
   const image = { repository: 'ghcr.io/kubewarden/runtime-enforcer/agent', tag: 'v0.11.0' };
   const agent = workloadsOf(await renderChart({ values: { agent: { image } } })).get('agent');
   expect(agent?.container).toMatchObject({ image: `${image.repository}:${image.tag}` });
