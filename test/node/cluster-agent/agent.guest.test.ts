@@ -324,11 +324,11 @@ describe('the agent in a cluster', () => {
       (await reportedOccurrences(PORTS.grpc, FORBIDDEN)) > 0 ? true : undefined,
     );
 
+    const beforeHandover = agent.log.length;
     const successor = await start(OTHER_AGENT_POD, OTHER_PORTS);
     try {
-      const { status, text } = await probe('/readyz');
-      assert.deepEqual([status, (await probe('/healthz')).status], [503, 200]);
-      assert.match(text, new RegExp(OTHER_AGENT_POD));
+      await agent.waitForText([OTHER_AGENT_POD, 'standing by'], beforeHandover);
+      assert.deepEqual([(await probe('/readyz')).status, (await probe('/healthz')).status], [200, 200]);
       await eventually('the successor is ready', async () =>
         (await probe('/readyz', OTHER_PORTS)).status === 200 ? true : undefined,
       );
@@ -352,9 +352,8 @@ describe('the agent in a cluster', () => {
       await successor.signal('SIGTERM');
     }
     assert.equal(successor.exitCode, 0);
-    await eventually('the first agent has the node again', async () =>
-      (await probe('/readyz')).status === 200 ? true : undefined,
-    );
+    await agent.waitForText(['agent is ready'], beforeHandover);
+    assert.equal((await probe('/readyz')).status, 200);
     await mustBeDenied(cri, pod, 'main', [FORBIDDEN]);
   });
 
