@@ -107,3 +107,10 @@ it('counts a CronJob for ten minutes after an unprotected run, and not between p
   expect(play([runAt(0), runAt(60, UNPROTECTED), runAt(120, UNPROTECTED)])).toEqual([60, 69]);
   expect(play([runAt(0), runAt(15), runAt(30)])).toEqual([]);
 });
+
+it('counts a short Job that is created again under its name, but without its protection', () => {
+  const runAt = (from: number, protection = PROTECTED) =>
+    blue({ kind: 'Job', protection, from, to: from + 1 });
+  expect(play([runAt(0), runAt(30, UNPROTECTED)])).toEqual([30, 39]);
+  expect(play([runAt(0), runAt(30)])).toEqual([]);
+});

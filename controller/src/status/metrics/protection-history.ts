@@ -89,13 +89,12 @@ export class ProtectionHistory {
   }
 
   #hasLostProtection(workload: RememberedWorkload, nowMs: number): boolean {
-    const { latest, seenAtMs, protectedAtMs } = workload;
+    const { latest, protectedAtMs } = workload;
     if (latest.protection === undefined) return false;
     const hasEndedBetween = (minAgeMs: number, maxAgeMs: number): boolean =>
       protectedAtMs.values().some((atMs) => nowMs - atMs >= minAgeMs && nowMs - atMs < maxAgeMs);
     if (this.#running.has(workload) && hasEndedBetween(MISSING_FOR_MS, HOUR_MS)) return true;
-    const isRecentCronJob = latest.kind === 'CronJob' && nowMs - seenAtMs < AFTER_RUN_MS;
-    return isRecentCronJob && hasEndedBetween(AFTER_RUN_MS, HOUR_MS + AFTER_RUN_MS);
+    return hasRunRecently(workload, nowMs) && hasEndedBetween(AFTER_RUN_MS, HOUR_MS + AFTER_RUN_MS);
   }
 
   /**
@@ -128,11 +127,15 @@ export class ProtectionHistory {
   }
 
   #isActiveAndUnprotected(workload: RememberedWorkload, nowMs: number): boolean {
-    const { kind, protection } = workload.latest;
+    const { protection } = workload.latest;
     if (protection === undefined || protection.isProtected) return false;
-    if (this.#running.has(workload)) return true;
-    return (kind === 'CronJob' || isPerRunKind(kind)) && nowMs - workload.seenAtMs < AFTER_RUN_MS;
+    return this.#running.has(workload) || hasRunRecently(workload, nowMs);
   }
+}
+
+/** Whether the workload is a CronJob, a Job or another one-off pod, and still counts after its latest run. */
+function hasRunRecently({ latest: { kind }, seenAtMs }: RememberedWorkload, nowMs: number): boolean {
+  return (kind === 'CronJob' || isPerRunKind(kind)) && nowMs - seenAtMs < AFTER_RUN_MS;
 }
 
 function update(
