@@ -79,7 +79,14 @@ describe('doctor and protect', () => {
   it('report a renamed container although the policy still covers the injected sidecar', async () => {
     const cluster = await startWithPolicy('app', MESH_SIDECAR.name);
     await cluster.deploy('web', { policy: POLICY, containers: [RENAMED], labels: MESH });
-    await expectReported(cluster, IN_TEMPLATE);
+    await expectReported(cluster, IN_POD);
+  });
+
+  it('report an old pod of a stalled rollout although the policy covers its injected sidecar', async () => {
+    const cluster = await startWithPolicy('app', MESH_SIDECAR.name);
+    const web = await cluster.deploy('web', { policy: POLICY, containers: [RENAMED], labels: MESH });
+    await web.changeTemplate({ spec: { containers: [APP], ...STALLS } });
+    await expectReported(cluster, IN_POD);
   });
 
   it('report a renamed container although the policy still covers an init container', async () => {
@@ -103,6 +110,21 @@ describe('doctor and protect', () => {
       await expectAccepted(cluster);
     },
   );
+});
+
+it.each([
+  [POLICY, { workload: { kind: 'CronJob', name: 'web' } }],
+  ['cronjob-web', {}],
+])('doctor checks the template of the workload that autoBind binds to %s', async (name, target) => {
+  const cluster = await startCluster();
+  const policy = toPolicyFor(name, ['app']);
+  const binding = { autoBind: true, ...target };
+  await cluster.apply({ ...policy, spec: { ...(policy['spec'] as object), binding } });
+  await cluster.deploy('web', { kind: 'CronJob', containers: [RENAMED] });
+  await cluster.deploy('other', { kind: 'CronJob', containers: [RENAMED] });
+  const findings = await findWarnings(cluster);
+  expect(findings).toMatchObject([{ subject: 'CronJob shop/web' }]);
+  expect(findings[0]?.message).toContain(IN_TEMPLATE);
 });
 
 it('doctor reports a bare pod that shares the policy of another workload, until the pod ends', async () => {

@@ -9,7 +9,7 @@ import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templateOf } from '../cluster/workloads.ts';
 import { describeMissedContainers } from '../views/workloads/missed-containers.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf, toSentence } from './facts.ts';
-import { isActiveAndUnowned } from './template-checks.ts';
+import { findAutoBound, isActiveAndUnowned } from './template-checks.ts';
 
 interface LabelledWorkload {
   readonly namespace: string;
@@ -23,9 +23,13 @@ export function checkContainerNames(facts: ClusterFacts): readonly Finding[] {
       .filter(({ spec }) => hasProtectMode(spec))
       .map((policy) => [`${policy.metadata.namespace}/${policy.metadata.name}`, policy]),
   );
+  // With `autoBind`, the pods get the policy label although their template lacks it.
+  const autoBound = new Map(
+    protecting.values().map((policy) => [findAutoBound(policy)?.subject, policy.metadata.name]),
+  );
   const findings: Finding[] = [];
   for (const [subject, { namespace, template, pods }] of groupBySubject(facts)) {
-    const ofTemplate = template && labelsOf(template).get(POLICY_LABEL);
+    const ofTemplate = template && (labelsOf(template).get(POLICY_LABEL) ?? autoBound.get(subject));
     for (const name of new Set([ofTemplate, ...pods.map((pod) => labelsOf(pod).get(POLICY_LABEL))])) {
       const policy = protecting.get(`${namespace}/${name ?? ''}`);
       if (policy === undefined) continue;

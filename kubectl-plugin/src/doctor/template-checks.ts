@@ -3,7 +3,8 @@
 // - A policy has `autoBind`, which adds the policy label to new pods, but some pods of its workload lack the label.
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import { workloadOfProposal, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { activeCondition, isFinished, ownerOf } from '../base/kube-types.ts';
@@ -65,6 +66,17 @@ export function isActiveAndUnowned(job: KubeObject): boolean {
   return !isOver && ownerOf(job) === '';
 }
 
+/** Returns the workload that a policy binds through `autoBind`, also as a subject such as `Deployment shop/web`. */
+export function findAutoBound({
+  metadata: { name, namespace },
+  spec: { binding },
+}: WorkloadPolicy): { readonly target: WorkloadReference; readonly subject: string } | undefined {
+  const target = binding.workload ?? workloadOfProposal(name);
+  if (!binding.autoBind || target === undefined) return undefined;
+  // The policy names a custom kind with its group, as in `Rollout.argoproj.io`, but a pod's owner kind has no group.
+  return { target, subject: `${target.kind.replace(/\..*/, '')} ${namespace}/${target.name}` };
+}
+
 /**
  * Reports policies that have `autoBind`, but do not apply to all pods of their workload. `autoBind` adds the policy
  * label only when a pod is created, so a pod that is older than the policy, for example, lacks the label.
@@ -80,11 +92,11 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
   const isUnavailable = itemsOf(facts.admissionPolicies).some(({ metadata }) =>
     metadata.name.endsWith(NO_AUTO_BIND),
   );
-  return itemsOf(facts.policies).flatMap(({ metadata: { name, namespace }, spec }): readonly Finding[] => {
-    const target = spec.binding.workload ?? workloadOfProposal(name);
-    if (!spec.binding.autoBind || target === undefined) return [];
-    // The policy names a custom kind with its group, as in `Rollout.argoproj.io`, but a pod's owner kind has no group.
-    const subject = `${target.kind.replace(/\..*/, '')} ${namespace}/${target.name}`;
+  return itemsOf(facts.policies).flatMap((policy): readonly Finding[] => {
+    const bound = findAutoBound(policy);
+    if (bound === undefined) return [];
+    const { target, subject } = bound;
+    const { name, namespace } = policy.metadata;
     const pods = podsBySubject.get(subject);
     if (pods === undefined) return [];
     const base = { check: 'auto-bind', severity: 'error', subject } as const;

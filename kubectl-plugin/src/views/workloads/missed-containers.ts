@@ -5,6 +5,7 @@ import {
   type DeclaredContainers,
   findCoverage,
   toDeclaredContainers,
+  withAuxiliary,
   withInjectedContainers,
 } from '@runtime-enforcer/api/policy/container-coverage';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -28,13 +29,14 @@ export function describeMissedContainers(
   pods: readonly Pod[],
 ): string | undefined {
   const running = pods.filter((pod) => !isFinished(pod) && pod.metadata.deletionTimestamp === undefined);
+  const next = template && predictContainers(template, running);
   for (const pod of running) {
     if (labelsOf(pod).get(POLICY_LABEL) !== name) continue;
-    const coverage = findCoverage(spec, toDeclaredContainers(pod));
+    const coverage = findCoverage(spec, withAuxiliary(toDeclaredContainers(pod), next?.auxiliary ?? []));
     if (coverage.missesApplication) return compareNames(name, coverage, 'a running pod');
   }
-  if (template === undefined) return undefined;
-  const coverage = findCoverage(spec, predictContainers(template, running));
+  if (next === undefined) return undefined;
+  const coverage = findCoverage(spec, next);
   return coverage.missesApplication ? compareNames(name, coverage, 'the pod template') : undefined;
 }
 

@@ -63,6 +63,20 @@ export function withInjectedContainers(
   return { main: template.main, auxiliary: [...auxiliary] };
 }
 
+/**
+ * Counts the containers of a pod as auxiliary if they have one of these names. A pod lists an injected sidecar beside
+ * its application, so the rules for that sidecar would otherwise hide that the application was renamed.
+ */
+export function withAuxiliary(
+  { main, auxiliary }: DeclaredContainers,
+  names: readonly string[],
+): DeclaredContainers {
+  return {
+    main: main.filter((name) => !names.includes(name)),
+    auxiliary: [...auxiliary, ...main.filter((name) => names.includes(name))],
+  };
+}
+
 function namesIn(containers: unknown): string[] {
   if (!Array.isArray(containers)) return [];
   return (containers as unknown[]).flatMap((container) =>
