@@ -155,6 +155,7 @@ describe('a workload with a pod on an unreachable node', () => {
 
 describe('a policy for a whole namespace', () => {
   const SWITCH = 'policy protect only-images -n shop';
+  const GRADUAL = 'protect namespace shop --mode protect --ready-after 7d';
 
   async function startNamespace() {
     const cluster = await startCluster();
@@ -164,7 +165,7 @@ describe('a policy for a whole namespace', () => {
     return { cluster, quiet, web };
   }
 
-  it('is switched by the step if it would deny nothing that is known', async () => {
+  it('is switched by the step if all workloads are ready', async () => {
     const { cluster, quiet } = await startNamespace();
     expect(await takeStep(cluster, 'quiet')).toBe(SWITCH);
     expect(quiet.exec(...MINER)).toBe('denied');
@@ -178,7 +179,60 @@ describe('a policy for a whole namespace', () => {
       containers: [{ name: 'app', image: 'shop/tool:1', command: ['/data/tool'], volumeMounts }],
       podSpec: { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] },
     });
-    expect(await takeStep(cluster, 'quiet')).toBe(`${SWITCH} --dry-run`);
+    expect(await takeStep(cluster, 'quiet')).toBe(`${GRADUAL} --dry-run`);
+  });
+
+  it.each([false, true])(
+    'keeps monitoring a workload whose start it has not seen (beside a cluster policy: %s)',
+    async (hasClusterPolicy) => {
+      const cluster = await startCluster();
+      if (hasClusterPolicy) await cluster.run('protect cluster');
+      await cluster.advance('5s');
+      const web = await cluster.deploy('web');
+      // Only the namespace's policy forbids shells, and that policy does not exist yet.
+      web.exec(...SETUP);
+      await cluster.advance('5s');
+      await monitor(cluster, 'namespace shop');
+      const quiet = await cluster.deploy('quiet');
+      await cluster.advance('10s');
+      for (const name of ['web', 'quiet']) expect(await takeStep(cluster, name)).toBe(`${GRADUAL} --dry-run`);
+      expect((await findRow(cluster, 'quiet')).note).toBe(
+        'Deployment shop/web is not ready for the protect mode of policy only-images',
+      );
+
+      await pass(cluster, '7d');
+      expect(await takeStep(cluster, 'web')).toBe(`${GRADUAL} --dry-run`);
+      expect(await takeStep(cluster, 'quiet')).toBe(GRADUAL);
+      expect([quiet.exec(...SETUP), web.exec(...SETUP)]).toEqual(['denied', 'reported']);
+    },
+  );
+
+  it('protects a workload after seven days, although a cluster policy has only begun to monitor it', async () => {
+    const { cluster, quiet, web } = await startNamespace();
+    web.exec(...TOOL);
+    await pass(cluster, '7d');
+    await monitor(cluster);
+    expect(await takeStep(cluster, 'quiet')).toBe(GRADUAL);
+    expect([quiet.exec(...TOOL), web.exec(...TOOL)]).toEqual(['denied', 'reported']);
+  });
+
+  it('is not switched before the first run of its only workload, a CronJob', async () => {
+    const cluster = await startCluster();
+    await monitor(cluster, 'namespace shop');
+    await cluster.deploy('monthly', { kind: 'CronJob' });
+    expect(await takeStep(cluster, 'monthly')).toBe(`${GRADUAL} --dry-run`);
+  });
+
+  it('is not switched while another workload has a pod on an unreachable node', async () => {
+    const cluster = await startCluster();
+    await monitor(cluster, 'namespace shop');
+    await cluster.deploy('quiet');
+    await cluster.deploy('logs', { kind: 'DaemonSet' });
+    await pass(cluster, '1h');
+    cluster.nodes[1].lose();
+    await cluster.advance('7m');
+    const rows = JSON.parse((await cluster.tryRun('workloads -o json')).stdout) as ListedWorkload[];
+    expect(rows.map(({ nextStep }) => nextStep)).toEqual(['status --pods -n shop', `${GRADUAL} --dry-run`]);
   });
 
   it('keeps monitoring a workload with violations, and protects its neighbour after seven days', async () => {
@@ -189,7 +243,7 @@ describe('a policy for a whole namespace', () => {
     );
     expect(await takeStep(cluster, 'quiet')).toBe(`${SWITCH} --dry-run`);
     await pass(cluster, '7d');
-    expect(await takeStep(cluster, 'quiet')).toBe('protect namespace shop --mode protect --ready-after 7d');
+    expect(await takeStep(cluster, 'quiet')).toBe(GRADUAL);
     expect([quiet.exec(...TOOL), web.exec(...TOOL)]).toEqual(['denied', 'reported']);
     expect(listWaiting(cluster)).toEqual(['web']);
   });

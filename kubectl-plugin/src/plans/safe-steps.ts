@@ -1,7 +1,7 @@
 // Decides whether a command may stand in the column NEXT STEP of `workloads` or `protect workloads`. People and scripts
 // run that column without reading anything else, so a command that could break a workload is replaced by one that
 // changes nothing. The decision uses only the objects that have already been read.
-import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { pluginPrefix, withoutPluginName } from '../base/programs.ts';
@@ -19,7 +19,7 @@ const DRY_RUN = '--dry-run';
 export interface SafeStep {
   /** The arguments of the command for the column NEXT STEP. The list is empty if there is no command. */
   readonly words: readonly string[];
-  /** Names the recorded exec because of which the suggested command was replaced. It can quote a tenant's path. */
+  /** Says why the suggested command was replaced, such as a recorded exec. It can quote a tenant's path. */
   readonly note?: string;
 }
 
@@ -35,8 +35,8 @@ export class SafeSteps {
   readonly #facts: WorkloadFacts;
   readonly #workloads: readonly WorkloadDetails[];
   readonly #forecast: DenialForecast;
-  /** The policies that would deny, in protect mode, a program which the pod spec of a workload starts. */
-  readonly #denyingSpecs: ReadonlySet<WorkloadPolicy>;
+  /** A workload that is not ready for the protect mode of the namespace's policy with `allPods`, if there is one. */
+  readonly #unready: NamedReadiness | undefined;
 
   constructor(
     facts: WorkloadFacts,
@@ -46,11 +46,12 @@ export class SafeSteps {
     this.#facts = facts;
     this.#workloads = workloads;
     this.#forecast = new DenialForecast(facts, workloads);
-    const denied = verdicts.filter(
-      ({ judged, readiness }) =>
-        !readiness.isWaiting && judged.denied.some(({ source }) => source === 'spec' || source === 'host'),
-    );
-    this.#denyingSpecs = new Set(denied.map(({ policy }) => policy));
+    const checked = verdicts.flatMap((each) => underNamespacePolicy(each) ?? []);
+    // If every workload is scaled to zero, none can become ready, and `--ready-after` would never protect one. Such a
+    // namespace is treated like an empty one, whose later workloads are protected from their first start too.
+    this.#unready = checked.every(isScaledToZero)
+      ? undefined
+      : checked.find(({ readiness }) => readiness.verdict !== 'ready');
   }
 
   /**
@@ -128,11 +129,19 @@ export class SafeSteps {
     if (policy === undefined || !isReadable(policy) || statusErrorOf(policy) !== undefined)
       return toStep(preview);
     const denial = this.#forecast.afterSwitch(policy);
-    if (denial === undefined && !this.#denyingSpecs.has(policy)) return toStep(words);
+    const isForAllPods = policy.spec.binding.allPods === true;
+    const unready = isForAllPods ? this.#unready : undefined;
+    if (denial === undefined && unready === undefined) return toStep(words);
     // `--ready-after` protects this workload, and leaves the workloads that are not ready in monitor mode.
-    if (policy.spec.binding.allPods === true && isReadyForUsualTime(verdict))
+    if (isForAllPods && isReadyForUsualTime(verdict && underNamespacePolicy(verdict)))
       return toStep(toReadyAfterWords(policy));
-    return toStep(preview, denial && `in protect mode, policy ${denial.policy} would deny ${denial.path}`);
+    if (denial !== undefined)
+      return toStep(preview, `in protect mode, policy ${denial.policy} would deny ${denial.path}`);
+    // The preview of `policy protect` does not check readiness. That of `--ready-after` says what each workload lacks.
+    return toStep(
+      toPreviewWords(policy),
+      unready && `${unready.title} is not ready for the protect mode of policy ${policy.metadata.name}`,
+    );
   }
 
   /** Checks a command that replaces the workload's pods by pods that name the policy `name` in their label. */
@@ -154,6 +163,15 @@ export function toPreviewWords(policy: WorkloadPolicy): string[] {
 
 function toStep(words: readonly string[], note?: string): SafeStep {
   return note === undefined ? { words } : { words, note };
+}
+
+function underNamespacePolicy(verdict: NamedReadiness): NamedReadiness | undefined {
+  return managerOf(verdict.policy) === undefined ? verdict : verdict.underNamespacePolicy;
+}
+
+/** Whether the workload has no pod, starts none on a schedule, and has no other reason against protect mode. */
+function isScaledToZero({ judged, readiness }: NamedReadiness): boolean {
+  return readiness.cause === 'notStarted' && judged.pods.length === 0 && judged.workload.kind !== 'CronJob';
 }
 
 function isReadyForUsualTime(verdict: NamedReadiness | undefined): boolean {

@@ -41,6 +41,8 @@ export interface NamedReadiness {
   readonly readiness: ListedReadiness;
   /** Set if `readiness.step` is the step of this other workload, which shares an image with the workload. */
   readonly stepKey?: WorkloadKey;
+  /** The workload's readiness under the namespace's policy, if `policy` is the copy of a cluster policy. */
+  readonly underNamespacePolicy?: NamedReadiness;
 }
 
 /** Reads the cluster policies that the plugin can parse. The list is empty if the user may not list them. */
@@ -67,9 +69,9 @@ export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): 
     if (policy === undefined || !isReadable(policy)) continue;
     if (policy.spec.mode === 'protect' && !hasUntilReady(policy)) continue;
     for (const named of judgeUnder(policy, facts, context)) {
-      const known = byTitle.get(named.title)?.readiness;
-      if (known === undefined || (named.readiness.isWaiting && !known.isWaiting))
-        byTitle.set(named.title, named);
+      const known = byTitle.get(named.title);
+      const isShown = known === undefined || (named.readiness.isWaiting && !known.readiness.isWaiting);
+      byTitle.set(named.title, isShown ? named : { ...known, underNamespacePolicy: named });
     }
   }
   return [...byTitle.values()];
