@@ -132,7 +132,7 @@ export const FLAGS = {
   },
   'admission-unknown-policy': {
     value: UNKNOWN_POLICY_ACTIONS.join('|'),
-    help: 'whether a new pod that names a missing policy is admitted with a warning, or refused',
+    help: 'whether a new pod that names a missing policy is admitted with a warning, or refused while a controller is running',
     default: 'warn',
   },
   'exempt-namespaces': {

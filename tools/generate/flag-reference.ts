@@ -48,7 +48,7 @@ const VARIABLES: Readonly<Record<string, string>> = {
   NODE_NAME: "The name of the agent's node. `--node-name` takes precedence.",
   NOTIFY_SOCKET: 'systemd sets this variable. The agent reports through this socket that it is ready.',
   NRI_FAILOPEN:
-    'With `true`, a container starts even if the agent cannot apply its policy, and that policy then does not check it. Otherwise the agent prevents the container from starting.',
+    'With `true`, a container starts even if the agent cannot apply its policy, and that policy then does not check it. Otherwise the agent prevents the container from starting, with [some exceptions](agent.md#refused-containers).',
   POD_NAME:
     'The name of the pod that the program runs in. The agent uses it to find its DaemonSet, and stops enforcing on its node when that DaemonSet is deleted.',
   POD_NAMESPACE:

@@ -54,7 +54,7 @@ export const NODE_FLAGS = {
   },
   'on-exit': {
     value: EXIT_ACTIONS.join('|'),
-    help: 'when the agent is stopped gracefully, keep leaves the policies enforced in the kernel, and release ends enforcement',
+    help: 'when the agent is stopped gracefully, keep leaves the policies enforced in the kernel unless the DaemonSet of the agent is deleted, and release ends enforcement',
     default: 'keep',
   },
   'denial-error': {

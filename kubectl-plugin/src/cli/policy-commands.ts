@@ -143,7 +143,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'canary',
       summary: 'Let canary pods run in monitor mode for a time, while the other pods stay protected',
       details:
-        'A canary pod is a pod with the label runtimeenforcer.kubewarden.io/mode=monitor. Use one to find out which programs a new image needs before you roll the image out. When the time that you allowed for canary pods has passed, the label has no effect any more. The policies of the cluster and of the namespace ignore the label, and can still deny.',
+        'A canary pod is a pod with the label runtimeenforcer.kubewarden.io/mode=monitor. Use one to find out which programs a new image needs before you roll the image out. When the time that you allowed for canary pods has passed, the label has no effect any more. Cluster policies and policies for all pods of a namespace ignore the label, and can still deny.',
       operands: [POLICY],
       options: [
         {

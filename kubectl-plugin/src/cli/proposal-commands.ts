@@ -49,7 +49,7 @@ export const PROMOTION_CHOICES: readonly OptionSpec[] = [
   MODE,
   {
     flags: '--deny-drift',
-    help: 'forbid a file that was changed or created in the container, even if its path is allowed',
+    help: 'forbid a changed or created file even if its path is allowed, unless it is on a volume or the application wrote it during learning',
   },
   RESTRICT_PROGRAMS,
   ...AMENDMENTS,
@@ -59,7 +59,7 @@ export const PROMOTION_CHOICES: readonly OptionSpec[] = [
   },
   {
     flags: '-y, --yes',
-    help: 'with --mode protect: promote even if the policy would deny a learned program, or learning is incomplete',
+    help: 'with --mode protect: promote even if the policy would deny a learned program, and do not ask on a terminal if learning is incomplete',
   },
 ];
 
