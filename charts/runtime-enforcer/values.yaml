@@ -128,7 +128,9 @@ agent:
   nriSocketPath: /var/run/nri/
   # What happens to a new container if the agent cannot apply its policy, for example because the policy is
   # missing or cannot be loaded. With false, the agent prevents the container from starting. With true, the
-  # container starts, and that policy does not check its programs.
+  # container starts, and that policy does not check its programs. A policy that the pod's label does not name
+  # never prevents the start of a static pod or a pod on the host network, and prevents no start if its mode
+  # is monitor.
   nriFailopen: false
   # The error that a process gets when its exec is denied. Node.js throws EPERM as an exception, so one denied
   # exec can crash a server. It passes EACCES to the callback instead, so choose EACCES if you run such
@@ -410,12 +412,15 @@ admission:
   autoBind: auto
   # Make the container runtime refuse to create the containers of a pod that has a policy while no agent is
   # connected on that node. Otherwise such containers start unchecked. A container that the runtime has
-  # already created still starts, and runs unchecked until an agent connects. This needs
+  # already created still starts, and runs unchecked until an agent connects. The setting covers only pods
+  # that are created afterwards. Static pods, pods on the host network, and pods in kube-system or in
+  # exemptNamespaces are covered only if their label names a policy. The setting needs
   # MutatingAdmissionPolicies, and containerd 2.2 or CRI-O 1.35 with the NRI validator enabled.
   requireNriPlugin: false
   # What happens when a new pod names a policy that does not exist. With warn, the API server creates the pod
   # and returns a warning, and by default the agent then prevents its containers from starting. With deny, the
-  # API server refuses the pod. One of `warn`, `deny`.
+  # API server refuses the pod. While no controller is running, the API server creates the pod without a
+  # warning, whichever value you set. One of `warn`, `deny`.
   unknownPolicy: warn
   # Record who runs kubectl exec and kubectl debug, so that a violation can name the user who probably caused
   # it. The webhook that records this never refuses a request.
@@ -435,7 +440,7 @@ admission:
 
 # On a new node, pods can start before the agent does, and then run unchecked. To prevent that, configure your
 # node pools to put a taint on each new node. The controller removes the taint once the node's agent enforces
-# the policies.
+# the policies. A pod that tolerates the taint, as many DaemonSets do, can still start before the agent.
 startupTaint:
   # Let the controller remove the taint, and let all components of this chart tolerate it. The chart does not
   # put the taint on any node.
@@ -612,7 +617,8 @@ networkPolicy:
   # Create the NetworkPolicies.
   enabled: true
   # The sources that may connect to the metrics ports, written like the `from` list of a NetworkPolicy. If the
-  # list is empty, every source may connect.
+  # list is empty, every source may connect. With controller.hostNetwork, most network plugins do not apply
+  # this limit to the controller.
   metricsFrom: []
 
 # The controller can also publish violations as Report objects of the API group openreports.io, which tools

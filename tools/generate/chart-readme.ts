@@ -17,6 +17,13 @@ The manual covers [installation](../../docs/operate/install.md), [upgrades](../.
 helm install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --create-namespace
 \`\`\`
 
+The chart comes with two values files, which you pass to Helm with \`-f\`. If you install the chart from a
+registry, \`helm pull --untar\` gives you the files.
+
+- \`values-production.yaml\` has the values of the [guide for production](../../docs/guides/production.md) that
+  suit every cluster.
+- \`values-kube-prometheus-stack.yaml\` turns on the alerts and the dashboard for kube-prometheus-stack.
+
 ## Layers
 
 You can set many values in three places, or layers: under \`global\`, under \`common\`, and in the block of one component,
@@ -34,7 +41,7 @@ The labels and annotations apply to all objects except the CRDs and \`extraObjec
 ## Values
 
 \`npm run generate\` generates this reference from \`values.yaml\` and \`values.schema.json\`. The chart rejects unknown keys, except under
-\`global\`.`;
+\`global\` and in objects that it only passes on, such as the items of \`extraVolumes\`.`;
 
 /** Generates the chart's README from the default values and their schema. */
 export async function createChartReadme(): Promise<string> {

@@ -324,7 +324,7 @@ function observeEnforcer(add: AddMetric, source: MetricsSource): void {
   );
   add(
     'program_misses_total',
-    'Times that the kernel did not run an eBPF program of the agent when it should have, by eBPF program. The value should stay at 0. A container can start an executable unchecked only if the kernel leaves out all eBPF programs named check_* for the same exec.',
+    'Times that the kernel did not run an eBPF program of the agent when it should have, by eBPF program. The value should stay at 0. A container can start an executable unchecked only if the kernel leaves out all eBPF programs named check_* for the same exec. Each miss of another eBPF program can let an interpreter or a library load unchecked.',
     ['program'],
     () => source.missesByProgram(),
   );

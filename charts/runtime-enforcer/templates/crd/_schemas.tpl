@@ -76,7 +76,8 @@ properties:
       Programs that are reserved for start-up scripts and probes, such as a shell. Such a program may start only as the
       container's entrypoint, from another program of this list, or with a command that allowedCommands or
       allowedShellCommands lists. This limit holds even if allowed, allowedPatterns or imageFiles covers the program.
-      Each entry is a path or a pattern of at most 240 bytes.
+      The limit does not apply to the interpreter that the first line of a script names. Each entry is a path or a
+      pattern of at most 240 bytes.
     maxItems: 1000
     x-kubernetes-list-type: set
     items:
@@ -139,7 +140,7 @@ properties:
       Deny forbids the application to start a shell, which stops injected shell commands. The same holds for the dynamic
       loader, and for wrappers such as env that start another program. The entrypoint, probes, hooks and kubectl exec
       may still start these programs, and so may another shell or wrapper. They are recognized by their file names. The
-      default is Allow.
+      application can still start an allowed shell script. The default is Allow.
     enum:
       - Allow
       - Deny
@@ -174,7 +175,7 @@ properties:
     type: string
     description: >-
       With Allow, a file on a volume that the container cannot write, such as a ConfigMap, counts as an unchanged file
-      of the image. With Deny, the default, such a file must be listed.
+      of the image. With Deny, the default, such a file must be listed, unless initFiles allows it.
     enum:
       - Allow
       - Deny
@@ -183,7 +184,7 @@ properties:
     description: >-
       With Allow, a file that an init container left on an emptyDir counts as an unchanged file of the image, until
       another container changes the file. The emptyDir must be on disk, not in memory. With Deny, the default, such a
-      file must be listed.
+      file must be listed, unless readOnlyVolumes allows it.
     enum:
       - Allow
       - Deny
@@ -191,7 +192,8 @@ properties:
     type: string
     description: >-
       Deny forbids every file that was changed or created in the container, even if its path is allowed. Without that,
-      an attacker can overwrite an allowed program and run it. The default is Allow.
+      an attacker can overwrite an allowed program and run it. Deny does not notice changes on a volume, so an attacker
+      can still overwrite an allowed program on a writable volume. The default is Allow.
     enum:
       - Allow
       - Deny
@@ -218,7 +220,8 @@ properties:
     type: string
     description: >-
       Deny forbids loading a library, which means mapping a file as executable, unless the file counts as an unchanged
-      file of the image, is on a volume and is listed, or matches allowedLibraries. The default is the value of drift.
+      file of the image, is on a volume and is listed, or matches allowedLibraries. Outside the container's mount
+      namespace, a library on a volume is not checked. The default is the value of drift.
     enum:
       - Allow
       - Deny
@@ -253,8 +256,8 @@ properties:
     type: string
     description: >-
       What happens when a process starts a program outside the container's mount namespace. There, any file can be
-      mounted at any path, so the path proves nothing. With deny, every such exec is a violation. With unchecked, such
-      execs are not checked.
+      mounted at any path, so the path proves nothing. With deny, every such exec is a violation, unless foreignRoot
+      allows it. With unchecked, such execs are not checked.
     enum:
       - deny
       - unchecked

@@ -48,9 +48,9 @@ spec:
           type: object
           description: >-
             A ClusterWorkloadPolicy decides which programs may start in every container of the namespaces that it
-            selects. It applies in addition to the policies of those namespaces and their workloads. The controller
-            copies it into each selected namespace, as the WorkloadPolicy cluster-policy, and the violations are in the
-            status of those copies.
+            selects, except in Runtime Enforcer's own pods. It applies in addition to the policies of those namespaces
+            and their workloads. The controller copies it into each selected namespace, as the WorkloadPolicy
+            cluster-policy, and the violations are in the status of those copies.
           required:
             - spec
           x-kubernetes-validations:

@@ -167,15 +167,16 @@ spec:
                       type: boolean
                       description: >-
                         If true, each new pod of the workload gets the policy label automatically, unless it already has
-                        that label. Pods that already exist are not changed. The cluster must support
-                        MutatingAdmissionPolicies.
+                        that label. Pods that already exist are not changed, and neither are pods in Runtime Enforcer's
+                        own namespace. The cluster must support MutatingAdmissionPolicies.
                       default: false
                     allPods:
                       type: boolean
                       description: >-
                         If true, the policy applies to every pod of its namespace, in addition to the pod's other
-                        policies. No label on a pod can weaken it. If several policies of a namespace set this field,
-                        only the oldest applies. The copy of a cluster policy does not count among them.
+                        policies. No label on a pod can weaken it. Only Runtime Enforcer's own pods are exempt. If
+                        several policies of a namespace set this field, only the oldest applies. The copy of a cluster
+                        policy does not count among them.
                     trial:
                       type: boolean
                       description: >-
