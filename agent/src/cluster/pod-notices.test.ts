@@ -274,8 +274,8 @@ it('does not say that a container was prevented from starting if the runtime sta
     {
       reason: 'ContainerRefused',
       message:
-        'Container main was refused, but the container runtime starts it anyway, so its programs can run unchecked ' +
-        'for a moment: the agent of this node is being replaced.',
+        'Container main was refused, but the container runtime starts it anyway, so its programs can run unchecked: ' +
+        'the agent of this node is being replaced.',
     },
   ]);
 });

@@ -50,7 +50,7 @@ const UNCHECKED_STATES: readonly string[] = ['notEnforceable', 'waiting', 'refus
 const API_UID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 const STARTS_UNCHECKED =
-  'was refused, but the container runtime starts it anyway, so its programs can run unchecked for a moment';
+  'was refused, but the container runtime starts it anyway, so its programs can run unchecked';
 
 type PodReference = Pick<NriPodSandbox, 'namespace' | 'name' | 'uid'>;
 

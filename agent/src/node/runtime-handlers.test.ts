@@ -62,6 +62,7 @@ function createFixture(failOpen = false, existence: PolicyExistence = 'exists', 
   const reporting = fakeReporting();
   const events: string[] = [];
   const notices: [container: string, reason: string][] = [];
+  const uncheckedStarts: string[] = [];
   const handlers = createRuntimeHandlers({
     binder: kernel.binder,
     failOpen,
@@ -75,7 +76,10 @@ function createFixture(failOpen = false, existence: PolicyExistence = 'exists', 
     }),
     endedPausesMs: [0, 20, 100],
     notices: {
-      refused: (_pod, { name }, reason) => void notices.push([name, reason]),
+      refused(_pod, { id, name }, reason, startsUnchecked) {
+        notices.push([name, reason]);
+        if (startsUnchecked === true) uncheckedStarts.push(id);
+      },
       boundAfterRefusal: (_pod, { name }) => void notices.push([name, 'bound']),
     },
     events: {
@@ -86,7 +90,7 @@ function createFixture(failOpen = false, existence: PolicyExistence = 'exists', 
   kernel.binder.onReplaced(({ containerId, state }) => void events.push(`remove ${containerId} ${state}`));
   const start = (of: NriPodSandbox, what = container()): Promise<void> =>
     handlers.startContainer(of, what, new AbortController().signal);
-  return { kernel, handlers, start, events, notices, ...reporting };
+  return { kernel, handlers, start, events, notices, uncheckedStarts, ...reporting };
 }
 
 describe('CreateContainer: a container', () => {
@@ -208,6 +212,32 @@ describe('a container that starts', () => {
     await expect.poll(() => counters.value('containers_unchecked')).toBe(1);
     expect(lines.at(-1)?.message).toBe('a refused container runs unchecked');
     expect(lines.at(-1)?.fields['reason']).toContain('runsc');
+  });
+
+  it.each([
+    { name: 'cri-o', canDeny: false, expected: ['c1', 'c2'] },
+    { name: 'cri-o', canDeny: true, expected: [] },
+    { name: 'containerd', canDeny: false, expected: [] },
+  ])('that $name starts in spite of a refusal is reported as such (denied: $canDeny)', async (scene) => {
+    const { kernel, handlers, start, uncheckedStarts } = createFixture();
+    await handlers.synchronize([], [], { ...RUNTIME, name: scene.name });
+    if (!scene.canDeny) kernel.unidentifiable.add('main');
+    await expect(start(pod('web'))).rejects.toThrow('does not exist');
+    const expired = AbortSignal.abort(new DeadlineExceededError('no decision within 300 ms'));
+    await expect(handlers.startContainer(pod('web'), container({ id: 'c2' }), expired)).rejects.toThrow(
+      'no decision',
+    );
+    expect(uncheckedStarts).toEqual(scene.expected);
+  });
+
+  it('that CRI-O starts unchecked is reported although its previous attempt was refused too', async () => {
+    const { kernel, handlers, start, uncheckedStarts, counters } = createFixture();
+    await handlers.synchronize([], [], { ...RUNTIME, name: 'cri-o' });
+    await expect(start(pod('web'))).rejects.toThrow('does not exist');
+    kernel.unidentifiable.add('main');
+    await expect(start(pod('web'), container({ id: 'c2' }))).rejects.toThrow('does not exist');
+    expect(uncheckedStarts).toEqual(['c2']);
+    expect(counters.value('containers_refused')).toBe(1);
   });
 
   it('is refused and denied when the deadline expires', async () => {

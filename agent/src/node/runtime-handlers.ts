@@ -5,6 +5,7 @@
 // also unbinds the containers that have ended.
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { ignoresRefusedStart } from '@runtime-enforcer/api/platform/container-runtime';
 import type { PolicySelection, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { describeError } from '@runtime-enforcer/api/base/errors';
@@ -95,6 +96,7 @@ export function createRuntimeHandlers(parts: RuntimeHandlerParts): RuntimeHandle
         { runtime: runtime.name, version: runtime.version },
         'synchronizing with the container runtime',
       );
+      gate.ignoresRefusedStart = ignoresRefusedStart(runtime);
       reportBinding(parts, await binder.reconcile(pods, containers));
       await events.onReconciled();
     },
@@ -116,6 +118,8 @@ export function createRuntimeHandlers(parts: RuntimeHandlerParts): RuntimeHandle
 
 /** Lets containers start, or refuses them with a {@link ContainerRefusedError}. */
 class StartGate {
+  /** Whether the connected runtime starts a container although the agent has refused its start. */
+  ignoresRefusedStart = false;
   readonly #parts: RuntimeHandlerParts;
   readonly #refusals: RefusalMemory;
   readonly #rules: RefusalRules;
@@ -207,8 +211,8 @@ class StartGate {
       } else if (obstacle.setting.isOpen) {
         this.#reportFailedOpen(pod, container, obstacle);
       } else {
-        await this.#denyExecs(pod, container, obstacle.refusal.reason);
-        throw this.#refuse(pod, container, obstacle);
+        const isDenied = await this.#denyExecs(pod, container, obstacle.refusal.reason);
+        throw this.#refuse(pod, container, obstacle, this.ignoresRefusedStart && !isDenied);
       }
     }
   }
@@ -233,8 +237,8 @@ class StartGate {
     const refusal: Refusal = { kind: 'late', reason: cause.message };
     const setting = this.#rules.settingWhenLate(pod, container);
     if (setting?.isOpen === false) {
-      await this.#denyExecs(pod, container, refusal.reason);
-      throw this.#refuse(pod, container, { refusal, setting, cause });
+      const isDenied = await this.#denyExecs(pod, container, refusal.reason);
+      throw this.#refuse(pod, container, { refusal, setting, cause }, this.ignoresRefusedStart && !isDenied);
     }
     // The container now starts unbound, so cancel the `#bind` call that is still running. That call would wrongly
     // record the container as bound before its first exec.
@@ -322,9 +326,9 @@ class StartGate {
 
   /**
    * Tries to make the kernel deny all execs of a container that must not start. Answering StartContainer with an error
-   * is not enough, because CRI-O starts the container anyway.
+   * is not enough, because CRI-O starts the container anyway. Returns whether the execs are denied.
    */
-  async #denyExecs(pod: NriPodSandbox, container: NriContainer, reason: string): Promise<void> {
+  async #denyExecs(pod: NriPodSandbox, container: NriContainer, reason: string): Promise<boolean> {
     const { binder, notices, counters, log } = this.#parts;
     const isDenied = await binder.refuse(pod, container);
     removeOnceEnded(this.#parts, container.id).then(
@@ -338,22 +342,26 @@ class StartGate {
       (err: unknown) =>
         log.warn({ ...namesOf(pod, container), err }, 'failed to check whether the container has ended'),
     );
+    return isDenied;
   }
 
   /**
    * Returns the error with which the agent keeps a container from starting. It also logs and counts the problem, unless
-   * the container's previous attempt failed for the same kind of reason.
+   * the container's previous attempt failed for the same kind of reason. A container that the runtime starts unchecked
+   * always gets an Event, because the previous Event may say that the container was prevented from starting.
    */
   #refuse(
     pod: NriPodSandbox,
     container: NriContainer,
     { refusal, setting, cause }: Pick<Obstacle, 'refusal' | 'setting' | 'cause'>,
+    startsUnchecked = false,
   ): ContainerRefusedError {
     const { notices, counters, log } = this.#parts;
     const { reason } = refusal;
-    if (this.#refusals.isNew(pod, container, refusal)) {
+    const isNew = this.#refusals.isNew(pod, container, refusal);
+    if (isNew || startsUnchecked) notices?.refused?.(pod, container, reason, startsUnchecked);
+    if (isNew) {
       counters.add('containers_refused');
-      notices?.refused?.(pod, container, reason);
       log.error({ ...namesOf(pod, container), reason }, 'container refused');
     }
     return new ContainerRefusedError(
