@@ -1,4 +1,4 @@
-import { type FileHandle, mkdtemp, open, rm, writeFile } from 'node:fs/promises';
+import { type FileHandle, mkdtemp, open, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -29,4 +29,25 @@ it('reads an unchanged file again after a read has failed', async () => {
   ]);
   expect((await files.scan()).changes).toMatchObject([{ file: 'web.yaml', kind: 'content' }]);
   expect((await files.scan()).changes).toEqual([]);
+});
+
+it('reports the new name of a renamed file only together with the removal of the old name', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-scan-'));
+  onTestFinished(async () => await rm(directory, { recursive: true }));
+  await writeFile(join(directory, 'old.yaml'), 'kind: WorkloadPolicy\n');
+  // On a busy machine, the rename is already old when a scan first notices that the old name is gone.
+  vi.useFakeTimers({ now: Date.now() + 600_000, toFake: ['Date', 'performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const files = createDirectoryScan(directory);
+  await files.scan();
+
+  await rename(join(directory, 'old.yaml'), join(directory, 'new.yaml'));
+  expect((await files.scan()).changes).toEqual([]);
+  vi.advanceTimersByTime(DEBOUNCE_MS - 1);
+  expect((await files.scan()).changes).toEqual([]);
+  vi.advanceTimersByTime(1);
+  expect((await files.scan()).changes).toMatchObject([
+    { file: 'old.yaml', kind: 'removed' },
+    { file: 'new.yaml', kind: 'content' },
+  ]);
 });

@@ -86,7 +86,7 @@ export function createDirectoryScan(directory: string): DirectoryScan {
     }
     const signature = [stats.dev, stats.ino, stats.size, stats.mtimeNs, stats.ctimeNs].join(':');
     if (signature === entry.signature) return 'same';
-    const isNew = !known.has(file);
+    const isNew = entry.digest === '' && entry.problem === '';
     known.set(file, entry);
     const changedMsAgo = Date.now() - Number(stats.ctimeMs);
     if (!mayRead(entry, isNew && mayBeMoved ? 0 : changedMsAgo)) return 'changing';
