@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { healthy, known, node, pod, webhook } from '../testing/doctor-facts.ts';
 import { checkAgents } from './agent-checks.ts';
@@ -12,17 +12,27 @@ const patchOf = (selector: string) =>
   `${PATCH} '{"spec":{"template":{"spec":{"nodeSelector":${selector}}}}}'`;
 const matching = (pattern: RegExp) => expect.stringMatching(pattern) as unknown;
 
-function daemonSet(nodeSelector: object, namespace = 'runtime-enforcer'): Partial<ClusterFacts> {
+function daemonSet(
+  nodeSelector: object,
+  namespace = 'runtime-enforcer',
+  affinity?: object,
+): Partial<ClusterFacts> {
   const metadata = { name: 'agent', namespace, labels: { 'app.kubernetes.io/part-of': 'runtime-enforcer' } };
   const resource = WORKLOADS.find(({ kind }) => kind === 'DaemonSet') ?? expect.fail();
   return {
-    workloads: known([{ resource, object: { metadata, spec: { template: { spec: { nodeSelector } } } } }]),
+    workloads: known([
+      { resource, object: { metadata, spec: { template: { spec: { nodeSelector, affinity } } } } },
+    ]),
   };
 }
 
 /** Examines two nodes without agent pods. `ofChart` is the selector in the chart's values. */
-async function examine(ofChart: object | undefined, change: Partial<ClusterFacts>) {
-  const args = [`--agent-placement=${JSON.stringify({ nodeSelector: ofChart })}`];
+async function examine(
+  ofChart: object | undefined,
+  change: Partial<ClusterFacts>,
+  nodeSelectorTerms?: object,
+) {
+  const args = [`--agent-placement=${JSON.stringify({ nodeSelector: ofChart, nodeSelectorTerms })}`];
   const controller = { ...pod('controller-1', 'n1'), spec: { containers: [{ name: 'controller', args }] } };
   const labelled = (name: string) => ({
     ...node(name),
@@ -83,4 +93,55 @@ it("accepts the nodes that the chart's values leave out", async () => {
 
 it("ignores a tenant's DaemonSet with the chart's labels", async () => {
   expect(await examine(LINUX, daemonSet(PAUSED, 'shop'))).toMatchObject([{ subject: 'agent' }]);
+});
+
+describe('a node affinity', () => {
+  const inPools = (...values: string[]) => [{ matchExpressions: [{ key: 'pool', operator: 'In', values }] }];
+  const affinityOf = (nodeSelectorTerms: object) => ({
+    nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } },
+  });
+  const requiring = (terms: object, selector = LINUX) => daemonSet(selector, undefined, affinityOf(terms));
+  const BOTH = inPools('n1', 'n2');
+  const RESTORE = `${PATCH} '${JSON.stringify({ spec: { template: { spec: { affinity: affinityOf(BOTH) } } } })}'`;
+
+  it.each([
+    ['a label', inPools('none')],
+    ['a name', [{ matchFields: [{ key: 'metadata.name', operator: 'In', values: ['none'] }] }]],
+    ['an empty term', [{}]],
+  ])("gets the chart's terms back if it matches no node because of %s", async (_, terms) => {
+    expect(await examine(LINUX, requiring(terms), BOTH)).toMatchObject([
+      { severity: 'error', message: matching(/affinity matches no node.*keep their rules/), repair: RESTORE },
+    ]);
+  });
+
+  it('is reported with the nodes that an edit leaves out', async () => {
+    const agents = known([pod('agent-1', 'n1')]);
+    expect(await examine(LINUX, { ...requiring(inPools('n1')), agents }, BOTH)).toMatchObject([
+      { message: matching(/no agent runs on node n2\./), repair: RESTORE },
+    ]);
+  });
+
+  it('is reported beside an edited selector', async () => {
+    expect(await examine(LINUX, requiring(inPools('none'), PAUSED), BOTH)).toMatchObject([
+      { repair: patchOf('{"example.org/paused":null}') },
+      { repair: RESTORE },
+    ]);
+  });
+
+  it("is removed from the chart's values if it comes from there", async () => {
+    expect(await examine(LINUX, requiring(inPools('none')), inPools('none'))).toMatchObject([
+      { repair: matching(/^helm upgrade .* --set-json 'agent.affinity=.*Execution":null}}'$/) },
+    ]);
+  });
+
+  it("is undone if no controller tells the chart's values", async () => {
+    expect(await examine(undefined, requiring(inPools('none')))).toMatchObject([
+      { repair: 'kubectl rollout undo daemonset agent -n runtime-enforcer' },
+    ]);
+  });
+
+  it("may leave out the nodes that the chart's values leave out", async () => {
+    const agents = known([pod('agent-1', 'n1')]);
+    expect(await examine(LINUX, { ...requiring(inPools('n1')), agents }, inPools('n1'))).toEqual([]);
+  });
 });

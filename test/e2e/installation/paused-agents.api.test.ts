@@ -14,6 +14,14 @@ import { STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
 
 const UPGRADE = `helm upgrade --install ${RELEASE} charts/runtime-enforcer -n ${NAMESPACE} --create-namespace`;
 const PAUSE = { 'example.org/paused': 'true' };
+const PAUSING_AFFINITY = {
+  nodeAffinity: {
+    requiredDuringSchedulingIgnoredDuringExecution: {
+      nodeSelectorTerms: [{ matchExpressions: [{ key: 'example.org/paused', operator: 'Exists' }] }],
+    },
+  },
+};
+const OF_AFFINITY = /node affinity matches no node.*keep their rules/;
 
 describe.each([3, 4] as const)('Helm %d', (major) => {
   let plane: ControlPlane;
@@ -40,12 +48,12 @@ describe.each([3, 4] as const)('Helm %d', (major) => {
   const findingsOfAgents = async () =>
     (await createDoctorRunner(user).diagnose()).filter(({ check }) => check === 'agents');
 
-  async function expectRepair(): Promise<void> {
+  async function expectRepair(
+    cause = /requires example.org\/paused=true, which no node has.*keep their rules/,
+  ): Promise<void> {
     await expectAgents(0);
     const findings = await findingsOfAgents();
-    expect(findings.map(({ message }) => message)).toEqual([
-      expect.stringMatching(/requires example.org\/paused=true, which no node has.*keep their rules/),
-    ]);
+    expect(findings.map(({ message }) => message)).toEqual([expect.stringMatching(cause)]);
     await succeed(findings[0]?.repair ?? 'false');
     await expectAgents(2);
     expect(await findingsOfAgents()).toEqual([]);
@@ -83,6 +91,21 @@ describe.each([3, 4] as const)('Helm %d', (major) => {
     await succeed(`kubectl patch daemonset ${AGENTS} --type merge -p '${patch}'`);
     await expectRepair();
     await succeed(`${UPGRADE} --reset-then-reuse-values --set agent.logLevel=debug`);
+    await expectAgents(2);
+  });
+
+  it("repairs an affinity in the chart's values", async () => {
+    await succeed(
+      `${UPGRADE} --reset-then-reuse-values --set-json 'agent.affinity=${JSON.stringify(PAUSING_AFFINITY)}'`,
+    );
+    await expectRepair(OF_AFFINITY);
+  });
+
+  it('repairs a patched affinity, and Helm can upgrade the DaemonSet afterwards', async () => {
+    const patch = JSON.stringify({ spec: { template: { spec: { affinity: PAUSING_AFFINITY } } } });
+    await succeed(`kubectl patch daemonset ${AGENTS} --type merge -p '${patch}'`);
+    await expectRepair(OF_AFFINITY);
+    await succeed(`${UPGRADE} --reset-then-reuse-values --set agent.logLevel=info`);
     await expectAgents(2);
   });
 
