@@ -89,6 +89,16 @@ describe('a ready agent on standby', () => {
     ]);
   });
 
+  it.each([
+    ['a note if the new agent has just started', '23:59:50', 'note'],
+    ['an error if the new agent takes too long', '23:58:10', 'error'],
+  ])('on every node is %s', async (_, time, severity) => {
+    const next = newAgent({ restartCount: 0, state: { running: { startedAt: `2026-05-31T${time}Z` } } });
+    const onlyNode = { nodes: known([node('n2')]), agents: known([next, pod('previous', 'n2')]) };
+    const found = await findings({ ...upgrading(STANDBY, next), ...onlyNode });
+    expect(found.filter(({ check }) => check === 'agents')).toMatchObject([{ severity }]);
+  });
+
   it('does not excuse a new agent that crashes', async () => {
     expect(await findings(upgrading(STANDBY, newAgent(CRASHED)))).toMatchObject([
       { severity: 'error', message: containing('may run unchecked') },

@@ -2,7 +2,7 @@
 // a new node that is progressing normally.
 import type { AgentStanding } from '@runtime-enforcer/api/status/nodes/agent-standing';
 import { agentStandings, nodesWithServingAgent } from '../cluster/agent-standings.ts';
-import { isReady, isTerminating } from '../cluster/components.ts';
+import { isReady, isTerminating, nodeOf } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
 import { type ClusterFacts, controllerFlag, itemsOf } from './facts.ts';
 
@@ -10,6 +10,8 @@ import { type ClusterFacts, controllerFlag, itemsOf } from './facts.ts';
 export const CHANGE_GRACE_MS = 2 * 60_000;
 /** The time that a node may take to join, pull the image and start its agent. */
 const START_GRACE_MS = 5 * 60_000;
+/** The time that a running new agent may take to take its node over and become ready. */
+const HANDOVER_GRACE_MS = 60_000;
 /**
  * The tolerance for treating two timestamps of a pod as the same moment. The kubelet sets a pod's start time and its
  * first Ready condition within this time of each other. So if Ready became false later than that, the pod must have
@@ -88,11 +90,16 @@ export function standingsOf({
 
 /**
  * Returns whether any agent is being deleted, or is ready and not known to be on standby. If there is no such agent,
- * `doctor` treats an unready agent as a broken installation rather than as a rollout.
+ * `doctor` treats an unready agent as a broken installation rather than as a rollout. An agent on standby counts while
+ * its node's new agent has only just started, because in a healthy rollout all nodes can change hands at once.
  */
 export function hasWorkingAgent(facts: ClusterFacts): boolean {
+  const hasJustStarted = ({ status }: Pod): boolean =>
+    isRecent(status?.containerStatuses?.[0]?.state?.running?.startedAt, HANDOVER_GRACE_MS, facts);
+  const changing = new Set(itemsOf(facts.agents).filter(hasJustStarted).map(nodeOf));
   return [...standingsOf(facts)].some(
-    ([agent, standing]) => (isReady(agent) && standing !== 'standby') || isTerminating(agent),
+    ([agent, standing]) =>
+      (isReady(agent) && (standing !== 'standby' || changing.has(nodeOf(agent)))) || isTerminating(agent),
   );
 }
 
