@@ -367,7 +367,7 @@ if (IS_WHOLE_SUITE) {
     );
     for (const command of typedCommands(block)) {
       // The node reaches no registry, and the toolbox is busybox too.
-      const line = command.replace('NODE', NODE_NAME).replace('=busybox', `=${TOOLBOX_IMAGE}`);
+      const line = command.replace('NODE', NODE_NAME).replace(/--image=\S+/, `--image=${TOOLBOX_IMAGE}`);
       const { code, stderr } = await cluster.user.kubectl(line.split(' ').slice(1), { limitMs: STARTS_MS });
       expect(code, `${line}: ${stderr}`).toBe(0);
     }
