@@ -4,6 +4,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { V1DaemonSet } from '@kubernetes/client-node';
 import { expect, it, onTestFinished } from 'vitest';
 import { agentGrants } from '../../harness/chart/agent-rules.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
@@ -83,6 +84,14 @@ it('a failed upgrade leaves the previous agents in charge, and a corrected upgra
   // The new agents take their nodes, and hang. A second upgrade then arrives, whose agents hang too.
   await upgrade({ [HANGS_ANNOTATION]: 'true' });
   await expectPods('standby, ready', 'starting, not ready');
+  // The agents on standby count as ready, so the check before an uninstallation must also read the column UP-TO-DATE.
+  await expect
+    .poll(async () => {
+      const { metadata, status } = (await client.request({ path: DAEMON_SET })) as V1DaemonSet;
+      const isCurrent = status?.observedGeneration === metadata?.generation;
+      return isCurrent && { ready: status?.numberReady, upToDate: status?.updatedNumberScheduled ?? 0 };
+    })
+    .toEqual({ ready: NODES.length, upToDate: 0 });
   const hung = podsAt(1);
   await upgrade({ attempt: '2' });
   await expect.poll(() => podsAt(1).filter((pod) => !hung.includes(pod))).toHaveLength(NODES.length);
