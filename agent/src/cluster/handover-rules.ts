@@ -2,11 +2,13 @@
 // and nothing is stored: if the owner restarts, there is no working agent left that a refusal could protect.
 
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { type Acceptance, type AgentIdentity, describeAgent } from '../node/handover.ts';
+import type { Acceptance, AgentIdentity } from '../node/handover.ts';
 import type { Unreadiness } from './node-health.ts';
 
 /** How long a new agent may own the node without being ready, before it gives the node back to the previous agent. */
 const GIVE_BACK_MS = 180_000;
+
+type AgentPlace = Pick<AgentIdentity, 'pid' | 'pod'>;
 
 export interface HandoverRules {
   /** Returns this agent's answer to an agent that asks for the node. */
@@ -15,8 +17,12 @@ export interface HandoverRules {
   onAccepted(acceptance: Acceptance): void;
   /** Records that a new agent has taken the node from this agent. */
   onHandedOver(successor: AgentIdentity): void;
-  /** Records that this agent has taken the node's lock. If a new agent had the node until now, that agent is barred. */
-  onOwned(): void;
+  /**
+   * Records that this agent has taken the node's lock. If a new agent had the node until now, that agent is barred.
+   * @param lastOwner the agent that held the lock last. After a second upgrade, it can be another agent than the one to
+   *   which this agent handed the node.
+   */
+  onOwned(lastOwner: AgentPlace | undefined): void;
   barredPods(): readonly string[];
 }
 
@@ -32,7 +38,7 @@ export function createHandoverRules(parts: {
    */
   const predecessors = new Set<string>();
   /** The new agents that failed after they took the node. Each further attempt would leave containers unchecked. */
-  const barred: AgentIdentity[] = [];
+  const barred: AgentPlace[] = [];
   /** The new agent that owns the node, and that has failed if this agent gets the node back. */
   let successor: AgentIdentity | undefined;
   let ownedSinceMs = 0;
@@ -59,15 +65,16 @@ export function createHandoverRules(parts: {
     onHandedOver(agent) {
       successor = agent;
     },
-    onOwned() {
+    onOwned(lastOwner) {
       ownedSinceMs = performance.now();
       if (successor === undefined) return;
+      const failed = lastOwner === undefined || isSameAgent(lastOwner, self) ? successor : lastOwner;
       log.warn(
-        { successor },
-        `took this node back from ${describeAgent(successor)}, which has exited or has not become ready; ` +
+        { pod: failed.pod, pid: failed.pid },
+        'took this node back from a new agent that has exited or has not become ready; ' +
           'its pod does not get the node again. Correct the upgrade, or delete that pod to try again',
       );
-      barred.push(successor);
+      barred.push(failed);
       successor = undefined;
     },
     barredPods: () => [...new Set(barred.map(({ pod }) => pod))].filter((pod) => pod !== ''),
@@ -75,6 +82,6 @@ export function createHandoverRules(parts: {
 }
 
 /** A restarted container has a new process, so agents are compared by their pods wherever those are known. */
-function isSameAgent(one: AgentIdentity, other: AgentIdentity): boolean {
+function isSameAgent(one: AgentPlace, other: AgentPlace): boolean {
   return one.pod === other.pod && (one.pod !== '' || one.pid === other.pid);
 }

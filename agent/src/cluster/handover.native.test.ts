@@ -254,12 +254,27 @@ describe('when an upgrade fails', { timeout: TEST_MS }, () => {
     await serves(old);
     expect(await old.metrics()).toContain(BARRED);
 
-    const connections = served.length;
+    // The runtime records a connection a moment after the agent does.
+    const connections = 3;
+    await expect.poll(() => served, POLL).toHaveLength(connections);
     const restarted = await startAgent('new');
     await expect.poll(() => restarted.probe('/readyz'), POLL).toMatch(/^503 .*delete its pod to try again/);
     expect(served).toHaveLength(connections);
     await restarted.end('SIGTERM');
     await serves(await startAgent('corrected'));
+  });
+
+  it('a pod that got the node from another new agent gets it only once too', async () => {
+    const old = await startAgent('old');
+    await isReady(old);
+    const replaced = await startAgent('replaced');
+    await serves(replaced);
+    const next = await startAgent('new');
+    await serves(next);
+    await replaced.end('SIGTERM');
+    await next.end('SIGKILL');
+    await serves(old);
+    expect((await old.metrics()).match(/barred_pod=".*"/g)).toEqual(['barred_pod="enforcer/new"']);
   });
 
   it('a barred pod takes the node when the previous agent has ended', async () => {
@@ -280,7 +295,7 @@ describe('when an upgrade fails', { timeout: TEST_MS }, () => {
     skipThreeMinutes(next);
     await serves(old);
     expect(await old.metrics()).toContain(BARRED);
-    expect(served).toHaveLength(3);
+    await expect.poll(() => served, POLL).toHaveLength(3);
     expect(served[2]?.syncedAt).toBeLessThan(served[1]?.closedAt ?? 0);
     await expect.poll(() => next.child.signalCode, POLL).toBe('SIGKILL');
   });

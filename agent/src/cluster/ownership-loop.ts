@@ -102,7 +102,7 @@ export function createOwnershipLoop(parts: {
    * that another agent holds the node's lock must not replace that reason.
    */
   let hasReason = false;
-  let acquiring: Promise<Pick<Ownership, 'release'>> | undefined;
+  let acquiring: Promise<Pick<Ownership, 'release' | 'previous'>> | undefined;
   let endCurrent = (): Promise<void> => Promise.resolve();
 
   const standBy = (sentence: string): void => {
@@ -163,7 +163,7 @@ export function createOwnershipLoop(parts: {
     }
   };
 
-  const own = async (): Promise<Pick<Ownership, 'release'>> => {
+  const own = async (): Promise<Pick<Ownership, 'release' | 'previous'>> => {
     const owned = new AbortController();
     hasReason = false;
     const asking = requestUntilOwned(owned.signal);
@@ -172,7 +172,7 @@ export function createOwnershipLoop(parts: {
       if (!isTakingBack && !hasReason) onStandby(sentence);
     };
     try {
-      return await node.own({ signal: termination, onWait });
+      return await node.own({ signal: termination, onWait, pod: self.pod });
     } finally {
       owned.abort();
       await asking;
@@ -183,7 +183,9 @@ export function createOwnershipLoop(parts: {
    * Runs `serve` while this agent holds the node's lock. If another agent takes over, it resolves with a `Handover`
    * that names that agent. If `serve` ends by itself, it resolves with undefined, and the caller takes the lock again.
    */
-  const holdTerm = async (ownership: Pick<Ownership, 'release'>): Promise<Handover | undefined> => {
+  const holdTerm = async (
+    ownership: Pick<Ownership, 'release' | 'previous'>,
+  ): Promise<Handover | undefined> => {
     const over = new AbortController();
     const handover = Promise.withResolvers<Handover>();
     const problems: string[] = [];
@@ -251,7 +253,7 @@ export function createOwnershipLoop(parts: {
         }
       },
     });
-    rules.onOwned();
+    rules.onOwned(ownership.previous);
     await socket.start();
     const { signal } = over;
     if (signal.aborted) return handover.promise;

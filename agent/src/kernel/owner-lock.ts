@@ -16,6 +16,8 @@ const POLL_MS = 50;
 export interface Ownership {
   /** A number that increases by one each time an agent takes the lock. */
   readonly epoch: number;
+  /** The agent that held the lock before, if it recorded its pod. Agents of 0.9.0 and earlier do not. */
+  readonly previous?: { readonly pid: number; readonly pod: string } | undefined;
   release(): void;
 }
 
@@ -27,27 +29,33 @@ export class OwnerBusyError extends Error {
 interface OwnerRecord {
   readonly pid: number;
   readonly epoch: number;
+  readonly pod?: string | undefined;
 }
 
 /**
  * Takes the lock that makes this process the only agent that enforces on this node. The kernel releases the lock when
  * the process exits.
  * @param wait decides what happens if another agent holds the lock. If `wait` is given, the function calls `onWait`
- *   once and waits. Otherwise it rejects with an {@link OwnerBusyError}.
+ *   once and waits. Otherwise it rejects with an {@link OwnerBusyError}. `pod` is recorded for the next owner.
  */
 export async function acquireOwnership(
   native: Pick<Native, 'tryLock'>,
   path: string,
-  wait?: { readonly signal: AbortSignal; readonly onWait: (sentence: string) => void },
+  wait?: { readonly signal: AbortSignal; readonly onWait: (sentence: string) => void; readonly pod?: string },
 ): Promise<Ownership> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
   let waited = false;
   for (;;) {
     const lock = native.tryLock(path);
     if (lock !== undefined) {
-      const epoch = ((await readOwner(path))?.epoch ?? 0) + 1;
-      await writeFile(path, JSON.stringify({ pid: process.pid, epoch } satisfies OwnerRecord));
-      return { epoch, release: () => lock.release() };
+      const last = await readOwner(path);
+      const epoch = (last?.epoch ?? 0) + 1;
+      await writeFile(
+        path,
+        JSON.stringify({ pid: process.pid, epoch, pod: wait?.pod } satisfies OwnerRecord),
+      );
+      const previous = last?.pod === undefined ? undefined : { pid: last.pid, pod: last.pod };
+      return { epoch, previous, release: () => lock.release() };
     }
     const owner = await readOwner(path);
     const who = owner === undefined ? 'another agent' : `the agent with pid ${owner.pid}`;
@@ -66,9 +74,9 @@ async function readOwner(path: string): Promise<OwnerRecord | undefined> {
   try {
     const record: unknown = JSON.parse(await readFile(path, 'utf8'));
     if (typeof record !== 'object' || record === null) return undefined;
-    const { pid, epoch } = record as Partial<OwnerRecord>;
+    const { pid, epoch, pod } = record as Partial<OwnerRecord>;
     return Number.isSafeInteger(pid) && Number.isSafeInteger(epoch)
-      ? ({ pid, epoch } as OwnerRecord)
+      ? ({ pid, epoch, pod: typeof pod === 'string' ? pod : undefined } as OwnerRecord)
       : undefined;
   } catch {
     // The lock file may be empty or partly written. Its content is only informational, so that is not an error.

@@ -74,7 +74,8 @@ export interface SupportedNode {
   own(wait: {
     readonly signal: AbortSignal;
     readonly onWait: (sentence: string) => void;
-  }): Promise<Pick<Ownership, 'release'>>;
+    readonly pod?: string;
+  }): Promise<Pick<Ownership, 'release' | 'previous'>>;
   /** Acquires the node's lock without waiting. Rejects with an {@link OwnerBusyError} if another agent holds it. */
   ownNow(): Promise<Pick<Ownership, 'release'>>;
   /**

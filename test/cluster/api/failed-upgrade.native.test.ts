@@ -22,6 +22,8 @@ import { startFakeKubelets } from '../../harness/control-plane/fake-kubelets.ts'
 
 const NAMESPACE = 'runtime-enforcer';
 const AGENTS = 'runtime-enforcer-agent';
+/** The test starts a control plane and ten agents, which takes minutes on a busy machine. */
+const TEST_MS = 900_000;
 const NODES = ['node-1', 'node-2'];
 const DAEMON_SET = `/apis/apps/v1/namespaces/${NAMESPACE}/daemonsets/${AGENTS}`;
 
@@ -57,58 +59,64 @@ async function roleOf(pod: AgentPod): Promise<string | undefined> {
   return /^runtime_enforcer_role\{role="(\w+)"\} 1$/m.exec(await pod.metrics())?.[1];
 }
 
-it('a failed upgrade leaves the previous agents in charge, and a corrected upgrade finishes', async () => {
-  const { client, kubelets } = await startCluster();
-  const upgrade = async (annotations: object): Promise<void> => {
-    const body = { spec: { template: { metadata: { annotations } } } };
-    await client.request({
-      method: 'PATCH',
-      path: DAEMON_SET,
-      patchType: 'application/merge-patch+json',
-      body,
-    });
-  };
-  /** Waits until the pods of each node, the oldest first, are in these states. */
-  const expectPods = async (...states: readonly string[]): Promise<void> => {
-    const describePod = async (pod: AgentPod): Promise<string> =>
-      `${await roleOf(pod)}, ${pod.readiness.startsWith('200') ? 'ready' : 'not ready'}`;
-    const describeNodes = () =>
-      Promise.all(kubelets.map((node) => Promise.all(node.pods().map(describePod))));
-    await expect.poll(describeNodes).toEqual(NODES.map(() => states));
-  };
-  const podsAt = (index: number): readonly AgentPod[] => kubelets.flatMap((node) => node.pods()[index] ?? []);
+it(
+  'a failed upgrade leaves the previous agents in charge, and a corrected upgrade finishes',
+  { timeout: TEST_MS },
+  async () => {
+    const { client, kubelets } = await startCluster();
+    const upgrade = async (annotations: object): Promise<void> => {
+      const body = { spec: { template: { metadata: { annotations } } } };
+      await client.request({
+        method: 'PATCH',
+        path: DAEMON_SET,
+        patchType: 'application/merge-patch+json',
+        body,
+      });
+    };
+    /** Waits until the pods of each node, the oldest first, are in these states. */
+    const expectPods = async (...states: readonly string[]): Promise<void> => {
+      const describePod = async (pod: AgentPod): Promise<string> =>
+        `${await roleOf(pod)}, ${pod.readiness.startsWith('200') ? 'ready' : 'not ready'}`;
+      const describeNodes = () =>
+        Promise.all(kubelets.map((node) => Promise.all(node.pods().map(describePod))));
+      await expect.poll(describeNodes).toEqual(NODES.map(() => states));
+    };
+    const podsAt = (index: number): readonly AgentPod[] =>
+      kubelets.flatMap((node) => node.pods()[index] ?? []);
 
-  await expectPods('owner, ready');
-  const previous = podsAt(0);
+    await expectPods('owner, ready');
+    const previous = podsAt(0);
 
-  // The new agents take their nodes, and hang. A second upgrade then arrives, whose agents hang too.
-  await upgrade({ [HANGS_ANNOTATION]: 'true' });
-  await expectPods('standby, ready', 'starting, not ready');
-  // The agents on standby count as ready, so the check before an uninstallation must also read the column UP-TO-DATE.
-  await expect
-    .poll(async () => {
-      const { metadata, status } = (await client.request({ path: DAEMON_SET })) as V1DaemonSet;
-      const isCurrent = status?.observedGeneration === metadata?.generation;
-      return isCurrent && { ready: status?.numberReady, upToDate: status?.updatedNumberScheduled ?? 0 };
-    })
-    .toEqual({ ready: NODES.length, upToDate: 0 });
-  const hung = podsAt(1);
-  await upgrade({ attempt: '2' });
-  await expect.poll(() => podsAt(1).filter((pod) => !hung.includes(pod))).toHaveLength(NODES.length);
-  await expectPods('standby, ready', 'starting, not ready');
-  expect(podsAt(0)).toEqual(previous);
+    // The new agents take their nodes, and hang. A second upgrade then arrives, whose agents hang too.
+    await upgrade({ [HANGS_ANNOTATION]: 'true' });
+    await expectPods('standby, ready', 'starting, not ready');
+    // The agents on standby count as ready, so the check before an uninstallation must also read the column UP-TO-DATE.
+    await expect
+      .poll(async () => {
+        const { metadata, status } = (await client.request({ path: DAEMON_SET })) as V1DaemonSet;
+        const isCurrent = status?.observedGeneration === metadata?.generation;
+        return isCurrent && { ready: status?.numberReady, upToDate: status?.updatedNumberScheduled ?? 0 };
+      })
+      .toEqual({ ready: NODES.length, upToDate: 0 });
+    const hung = podsAt(1);
+    await upgrade({ attempt: '2' });
+    await expect.poll(() => podsAt(1).filter((pod) => !hung.includes(pod))).toHaveLength(NODES.length);
+    await expectPods('standby, ready', 'starting, not ready');
+    expect(podsAt(0)).toEqual(previous);
 
-  // The new agents crash, and the kubelets restart them.
-  const crashing = podsAt(1);
-  for (const pod of crashing) pod.kill();
-  for (const pod of crashing) await expect.poll(() => pod.readiness).toContain('delete its pod to try again');
-  await expectPods('owner, ready', 'standby, not ready');
-  expect(podsAt(0)).toEqual(previous);
+    // The new agents crash, and the kubelets restart them.
+    const crashing = podsAt(1);
+    for (const pod of crashing) pod.kill();
+    for (const pod of crashing)
+      await expect.poll(() => pod.readiness).toContain('delete its pod to try again');
+    await expectPods('owner, ready', 'standby, not ready');
+    expect(podsAt(0)).toEqual(previous);
 
-  await upgrade({ [HANGS_ANNOTATION]: null });
-  await expect.poll(() => podsAt(0).filter((pod) => !previous.includes(pod))).toHaveLength(NODES.length);
-  await expectPods('owner, ready');
-  await expect
-    .poll(() => client.request({ path: DAEMON_SET }))
-    .toMatchObject({ status: { updatedNumberScheduled: NODES.length, numberAvailable: NODES.length } });
-});
+    await upgrade({ [HANGS_ANNOTATION]: null });
+    await expect.poll(() => podsAt(0).filter((pod) => !previous.includes(pod))).toHaveLength(NODES.length);
+    await expectPods('owner, ready');
+    await expect
+      .poll(() => client.request({ path: DAEMON_SET }))
+      .toMatchObject({ status: { updatedNumberScheduled: NODES.length, numberAvailable: NODES.length } });
+  },
+);

@@ -157,7 +157,7 @@ it('a new agent that never becomes ready gives the node back, and no container s
     started().tenant.kubectl(`get workloadpolicy ${POLICY} -o jsonpath={.status.phase}`);
   await expect.poll(readPhase).toBe('Transitioning');
   await expectBarred(failed);
-  expect(await logOf(failed, '--previous')).toContain('giving the node back');
+  expect(await logOf(previous)).toMatch(/standing by[^]*the current agent accepted the handover/);
   await upgrade();
   expect(await finish('never becomes ready')).toBe(0);
 });
