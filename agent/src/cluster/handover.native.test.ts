@@ -274,7 +274,8 @@ describe('when an upgrade fails', { timeout: TEST_MS }, () => {
     await replaced.end('SIGTERM');
     await next.end('SIGKILL');
     await serves(old);
-    expect((await old.metrics()).match(/barred_pod=".*"/g)).toEqual(['barred_pod="enforcer/new"']);
+    // The first agent can win the lock between the other two, and then bars the replaced pod as well.
+    expect(await old.metrics()).toContain(BARRED);
   });
 
   it('a barred pod takes the node when the previous agent has ended', async () => {
