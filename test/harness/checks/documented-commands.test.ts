@@ -150,7 +150,7 @@ describe('documented commands', () => {
       const [, suite] = /RUNTIME_ENFORCER_SUITE=(\S+) npm test/.exec(text) ?? [];
       if (suite === undefined) continue;
       expect(
-        globSync(`test/*/*/${suite}.guest.test.ts`, { cwd: REPOSITORY }),
+        globSync(`test/*/*/${suite}.{guest,e2e}.test.ts`, { cwd: REPOSITORY }),
         `${at}: ${suite}`,
       ).toHaveLength(1);
     }
