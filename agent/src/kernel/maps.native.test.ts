@@ -4,6 +4,12 @@ import { loadNative } from './addon.ts';
 import { DEFAULT_CAPACITY } from './load/load-plan.ts';
 import { readOutcomes, OUTCOME_NAMES } from './outcomes.ts';
 
+/** BPF_MAP_TYPE_HASH and BPF_MAP_TYPE_LRU_HASH. */
+const HASH_MAP_TYPES = new Set([1, 9]);
+const BUCKET_BYTES = 16;
+/** The size of the kernel's own header of a hash map, for which the limit was set. It differs between kernels. */
+const HASH_HEADER_BYTES = 832;
+
 describe('kernel maps', () => {
   it('take less than 5 MB of kernel memory by default, on two processors, and 70 kB for init files', () => {
     const { maps, close } = openExampleMaps(loadNative(), { capacity: DEFAULT_CAPACITY });
@@ -14,8 +20,13 @@ describe('kernel maps', () => {
     // Only this map has a value for each processor.
     const { valueBytes, valueSize, maxEntries } = maps.outcomes;
     const ofFurtherProcessors = (valueBytes - 2 * valueSize) * maxEntries;
+    // An empty hash map that allocates its entries on demand consists of only the header and the buckets.
+    const headerBytes = maps.cgroups.memoryBytes() - maps.cgroups.maxEntries * BUCKET_BYTES;
+    const hashMaps = all.filter(({ type }) => HASH_MAP_TYPES.has(type));
+    const ofLargerHeaders = (headerBytes - HASH_HEADER_BYTES) * hashMaps.length;
     close();
-    expect(bytes - ofFurtherProcessors).toBeLessThan(5_000_000);
+    expect(headerBytes).toBeLessThanOrEqual(1_024);
+    expect(bytes - ofFurtherProcessors - ofLargerHeaders).toBeLessThan(5_000_000);
     expect(forInitFiles).toBeLessThan(70_000);
   });
 
