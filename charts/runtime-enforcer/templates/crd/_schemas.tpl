@@ -158,7 +158,7 @@ properties:
     type: string
     description: >-
       With Deny, probes, hooks and kubectl exec may run only the commands in allowedCommands. With Allow, the default,
-      allowedCommands does not limit them.
+      a command must be listed only if it starts a program in allowedInScripts.
     enum:
       - Allow
       - Deny
