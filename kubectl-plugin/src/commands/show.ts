@@ -34,7 +34,7 @@ import {
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { counted, shortList } from '../output/named.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
-import { fetchPodCounts, findAgents, listNeighbours } from '../views/pods/protection-facts.ts';
+import { fetchPodCounts, findInstallation, listNeighbours } from '../views/pods/protection-facts.ts';
 import { remedyNotes } from '../views/advice/next-steps.ts';
 import { formatViolations } from '../views/violations/violation-table.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
@@ -48,7 +48,7 @@ export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operan
   const object = await findPolicy({ client, namespace }, operand);
   if (format.kind === 'table') {
     const policy = policyOf(object);
-    const { outage } = await findAgents(client);
+    const { outage } = await findInstallation(client);
     const problem = policy.status && findEnforcementProblem({ node: undefined, outage }, [policy]);
     if (problem !== undefined)
       terminal.note(`warning: the status of this policy may be out of date: ${problem.note}`);

@@ -15,7 +15,7 @@ import type { Warning } from '../../base/terminal.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { shellWord } from '../../output/shell-word.ts';
-import { findAgents } from '../../views/pods/protection-facts.ts';
+import { findInstallation } from '../../views/pods/protection-facts.ts';
 import { groupByWorkload, parseWorkloadKey } from '../../views/workloads/workload-pods.ts';
 import { clusterScope } from './namespace-policy.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -42,7 +42,7 @@ export async function previewPlatform(
       ? []
       : [`OpenShift has ${counted(platform.length, 'namespace')}: ${platform.join(', ')}`];
   const names = [...platform];
-  const { productNamespaces } = await findAgents(client);
+  const { productNamespaces } = await findInstallation(client);
   for (const namespace of covered.filter(({ name }) => !platform.includes(name))) {
     const line = describeNodeAgents(namespace, productNamespaces);
     if (line === undefined) continue;

@@ -152,6 +152,16 @@ export async function findAgents(client: Connection['client']): Promise<AgentFac
 }
 
 /**
+ * Returns the parts of {@link findAgents} that do not depend on which agent serves a node. It reads no metrics, which
+ * can take seconds during a rollout of the agents.
+ */
+export async function findInstallation(
+  client: Connection['client'],
+): Promise<Pick<AgentFacts, 'outage' | 'productNamespaces'>> {
+  return toAgentFacts(await findComponents(client).catch(ignoreForbidden));
+}
+
+/**
  * Returns what the product's pods show about the agents. An agent does not count if `metrics` show that it is on
  * standby. If its role is not known, it counts, and the statuses of the policies decide: the controller lists a node as
  * not confirmed unless the agent that owns the node works.
