@@ -1,5 +1,6 @@
-// Decides to which agents the owner of a node hands the node over. The decisions rest on what this process has seen,
-// and nothing is stored: if the owner restarts, there is no working agent left that a refusal could protect.
+// Decides to which agents the owner of a node hands the node over. An agent is "barred" if it failed after it took the
+// node, and the owner then refuses that agent's pod. The list of barred agents is kept only in memory, because after a
+// restart of the owner there is no working agent left that a refusal could protect.
 
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { Acceptance, AgentIdentity } from '../node/handover.ts';

@@ -26,7 +26,7 @@ const WAITS_FOR_RUNTIME =
  */
 const TAKE_BACK_LIMITS = { policiesMs: 10_000, runtimeMs: 80_000 };
 
-/** What sets a request for the node apart from the first request of a new agent. */
+/** The options for an agent that asks for a node which it has owned before. A new agent's first request has none. */
 export interface Preparation {
   /** Whether this agent takes the node back from a new agent that has not become ready. */
   readonly isTakingBack?: boolean;

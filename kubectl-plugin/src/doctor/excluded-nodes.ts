@@ -27,7 +27,10 @@ export function separateExcludedNodes(facts: ClusterFacts): ClusterFacts {
   return { ...facts, nodes: { ok: true, value: others }, allNodes: facts.nodes.value, excludedNodes };
 }
 
-/** Returns the nodes that the chart's values select for the agent, or undefined if no controller tells. */
+/**
+ * Returns the node selector and the affinity that the chart's values give the agent. They are read from the
+ * controller's arguments, so the result is undefined if no controller's pod shows them.
+ */
 export function readPlacement(facts: ClusterFacts): AgentPlacement | undefined {
   // The controller's argument `--agent-placement` says which nodes need no agent. Trust that argument only if the
   // webhook configurations could be read, because they identify the real controller. Otherwise a tenant's pod could

@@ -91,7 +91,8 @@ export function standingsOf({
 /**
  * Returns whether any agent is being deleted, or is ready and not known to be on standby. If there is no such agent,
  * `doctor` treats an unready agent as a broken installation rather than as a rollout. An agent on standby counts while
- * its node's new agent has only just started, because in a healthy rollout all nodes can change hands at once.
+ * its node's new agent has only just started, because in a healthy rollout the agents of all nodes can be on
+ * standby at the same time.
  */
 export function hasWorkingAgent(facts: ClusterFacts): boolean {
   const hasJustStarted = ({ status }: Pod): boolean =>

@@ -206,7 +206,10 @@ function adviseOnCopying(grants: readonly BulkException[], reason: string): Line
   return formatParagraphs([{ text, commands }]);
 }
 
-/** Lists the violated files that a container may have written, each with its workload, as in `/tmp/x in shop/web`. */
+/**
+ * Lists the files in a policy's violations that a container may have written. Each file is followed by its workload, as
+ * in `/tmp/x in shop/web`.
+ */
 function listWrittenFiles(policy: WorkloadPolicy, policies: readonly WorkloadPolicy[]): string[] {
   const records = policy.status?.violations.filter(mayBeDropped) ?? [];
   return findSuspicions({ policy, policies, nowMs: clusterNowMs() }, records)

@@ -9,7 +9,7 @@ import { isRestricted, rulesOf } from './binding.ts';
 export interface DeclaredContainers {
   /** The names in `spec.containers`. */
   readonly main: readonly string[];
-  /** The names of the init containers. For a template, the containers that are injected into its pods are included. */
+  /** The names of the init containers, and of the containers that a webhook is known to inject, such as a proxy. */
   readonly auxiliary: readonly string[];
 }
 
