@@ -28,6 +28,8 @@ import {
 /** By default, the first program of the pod's first container starts an unchanged file of the image. */
 export interface Exec extends ExecFacts {
   readonly container?: string;
+  /** Whether a child of the container's first process makes the exec, and not that process itself. */
+  readonly isForked?: boolean;
 }
 
 interface Surroundings {
@@ -127,7 +129,7 @@ export class MemoryPod {
     return this.#cluster.nodes.find(({ name }) => name === nodeName);
   }
 
-  #prepare(path: string, { container, ...facts }: Exec): [RunningContainer, ExecAttempt] {
+  #prepare(path: string, { container, isForked = false, ...facts }: Exec): [RunningContainer, ExecAttempt] {
     const { metadata, spec } = this.object;
     const wanted = spec.containers.find(({ name }) => container === undefined || name === container);
     const running = this.node.runtime
@@ -137,7 +139,8 @@ export class MemoryPod {
       const statuses = JSON.stringify(this.#current()?.status?.containerStatuses);
       throw new Error(`container ${container ?? wanted?.name} of pod ${this.name} does not run: ${statuses}`);
     }
-    return [running, toExecAttempt(path, { caller: wanted?.command?.[0] ?? SERVER, ...facts })];
+    const task = isForked ? { ...running, pid: running.pid + 1 } : running;
+    return [task, toExecAttempt(path, { caller: wanted?.command?.[0] ?? SERVER, ...facts })];
   }
 }
 

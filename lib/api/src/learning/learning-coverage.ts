@@ -1,4 +1,5 @@
 import type { ExecutableRules } from '../resources/container-rules.ts';
+import { FIRST_PROGRAM } from '../resources/exec-origin.ts';
 import { lookedUpInVolume } from '../paths/dated-directory.ts';
 import { parseExecutablePath, type ExecutablePath } from '../paths/executable-path.ts';
 import { isObject } from '../schema/validators.ts';
@@ -103,8 +104,10 @@ export function persistentMounts(podSpec: unknown, containerName: string): strin
 
 function isStartSeen(observations: readonly Observation[]): boolean {
   if (observations.some(({ firstProcess }) => firstProcess === true)) return true;
-  // Older agents do not set `firstProcess`. They report the origin `snapshot` for a container that was already running,
-  // so a container without that origin was seen from its start.
+  const callers = observations.flatMap((each) => each.callers ?? []);
+  if (callers.length > 0) return callers.some(({ caller }) => caller === FIRST_PROGRAM);
+  // Early releases stored no callers. They report the origin `snapshot` for a container that was already running, so a
+  // container without that origin is assumed to have been seen from its start.
   const origins = new Set(observations.flatMap((each) => each.origins));
   return origins.has('entrypoint') && !origins.has('snapshot');
 }
