@@ -19,6 +19,7 @@ export const UNTAGGED_RELEASES = [
   { name: '0.7.0', version: '0.7.0', commit: 'aa1f6e1ad50cf37a06b4dda7cd3d6ffd1a76b29d' },
   { name: '0.8.0', version: '0.8.0', commit: '44d050fc4396ce6ff8c9209f830252d3d68f7b63' },
   { name: '0.9.0', version: '0.9.0', commit: '364d2084421a39a20c2eec645b6f90d1a2d63da3' },
+  { name: '0.9.1', version: '0.9.1', commit: 'f779e8825c32a562ef5962ec9ec5c009d94ada2b' },
 ] as const;
 
 export type UntaggedRelease = (typeof UNTAGGED_RELEASES)[number];

@@ -18,6 +18,7 @@ const BUILDERS = {
   '0.7.0': 'tools/release/images/main.ts',
   '0.8.0': 'tools/release/images/main.ts',
   '0.9.0': 'tools/release/images/main.ts',
+  '0.9.1': 'tools/release/images/main.ts',
 } as const;
 
 export interface BuiltRelease {

@@ -20,6 +20,7 @@ const MODULES = {
   '0.7.0': SINCE_0_2_0,
   '0.8.0': SINCE_0_2_0,
   '0.9.0': SINCE_0_2_0,
+  '0.9.1': SINCE_0_2_0,
 } as const;
 
 /**

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { readIdentityFile } from '@runtime-enforcer/agent/cluster/identity-file';
 import { createImplicitPolicyStore } from '@runtime-enforcer/agent/cluster/implicit-policy-store';
 import { readInitRunFile } from '@runtime-enforcer/agent/cluster/init-run-file';
+import { acquireOwnership } from '@runtime-enforcer/agent/kernel/owner-lock';
 import { InitHistory } from '@runtime-enforcer/agent/pods/init-history';
 import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/container-policies';
 import { PreviousContainers } from '@runtime-enforcer/agent/node/previous-containers';
@@ -465,6 +466,17 @@ describe.each(UNTAGGED_RELEASES.slice(9))('what 0.9.0 added, as $name stored it'
       { lostAt: '2026-01-31T12:01:00Z', shellsUnaffected: true },
       { lostAt: '2026-01-31T12:00:00Z' },
     ]);
+  });
+});
+
+describe.each(UNTAGGED_RELEASES.slice(10))('what 0.9.1 added, as $name stored it', ({ name }) => {
+  useStoredFiles(name);
+
+  it('lock file: the next agent learns which pod owned the node', async () => {
+    const { pid } = (await readJson('owner.lock')) as { pid: number };
+    const freeLock = { tryLock: () => ({ release: () => undefined }) };
+    const ownership = await acquireOwnership(freeLock, join(directory, 'owner.lock'));
+    expect(ownership).toMatchObject({ epoch: 2, previous: { pid, pod: 'enforcer/agent-1' } });
   });
 });
 

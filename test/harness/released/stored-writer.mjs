@@ -40,6 +40,7 @@ export async function writeStoredData(sources, version, directory) {
   const hasRounds = hasInitFiles && version !== '0.6.0';
   const notesStricterRules = hasRounds && version !== '0.7.0';
   const marksUnaffectedShells = notesStricterRules && version !== '0.8.0';
+  const namesPodInLock = marksUnaffectedShells && version !== '0.9.0';
   const { fakeContainer, fakeEvent, fakeKey, fakeReporting } = await load('fake-kernel');
   const { log, counters } = fakeReporting();
   const failures = (place) => {
@@ -415,6 +416,13 @@ export async function writeStoredData(sources, version, directory) {
     history.addPod({ initLayout, initRun }, 50_000);
     const { writeInitRunFile } = await load('init-run-file');
     await writeInitRunFile(directory, [{ podUid: 'u1', layout: initLayout, runs: history.runs }]);
+  }
+
+  if (namesPodInLock) {
+    // The kernel's lock is not part of the file's content, so the release's addon is not needed.
+    const native = { tryLock: () => ({ release() {} }) };
+    const { acquireOwnership } = await load('owner-lock');
+    await acquireOwnership(native, join(directory, 'owner.lock'), { pod: 'enforcer/agent-1' });
   }
 
   if (hasConditions) {

@@ -92,6 +92,7 @@ const USAGES = {
   '0.7.0': initFiles,
   '0.8.0': initFiles,
   '0.9.0': initFiles,
+  '0.9.1': initFiles,
 } satisfies Record<string, Usage>;
 
 describe('an agent after a released one', () => {
