@@ -30,7 +30,12 @@ the alerts.
 
 An agent leaves out the metrics about enforcement while it does not enforce. That is the case during an upgrade, while
 another agent still enforces on the same node, and after \`agent release\`. The bundled OpenTelemetry Collector serves a
-further metric, [\`runtime_enforcer_violations_total\`](telemetry.md#log-records-for-a-collector).`;
+further metric, [\`runtime_enforcer_violations_total\`](telemetry.md#log-records-for-a-collector).
+
+If Prometheus scrapes the agents through the chart's PodMonitor, the labels \`node\`, \`namespace\`, \`pod\` and
+\`container\` describe the agent's own pod. Where this page lists one of those labels for a metric of the agent,
+Prometheus stores that label with the prefix \`exported_\`. For example, the pod of an unchecked container is in the
+label \`exported_pod\` of \`runtime_enforcer_unchecked_container_info\`.`;
 
 /**
  * A dummy for any argument of the functions that register metrics. That is enough, because this script needs only the

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { symlink } from 'node:fs/promises';
+import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { readCommand } from '@runtime-enforcer/agent/commands/command';
 import { createCheckPod } from '@runtime-enforcer/kubectl-plugin/doctor/node-check';
@@ -14,8 +14,13 @@ import { installForeignResources } from '../../harness/chart/foreign-resources.t
 import { renderChart } from '../../harness/chart/render-chart.ts';
 import { type PodSpec, workloadOf } from '../../harness/chart/rendered-pods.ts';
 
-const INSTALL = commandsOf('operate/install.md');
+const NEW_TOKEN = commandsOf('operate/install.md', only("Replace Prometheus's token"));
+const INSTALL = commandsOf('operate/install.md').filter((command) => !NEW_TOKEN.includes(command));
 const UPGRADE = commandsOf('operate/upgrade.md', (page) => page.slice(0, page.indexOf('\n## ')));
+/** reference-examples.test.ts runs the section's command of the plugin. */
+const ROLLBACK = commandsOf('operate/upgrade.md', only('Rolling back')).filter((command) =>
+  command.startsWith('helm '),
+);
 const BREAK_GLASS = commandsOf('operate/break-glass.md', from('While the controller is down'));
 /** The guide's pod needs a service account, which no controller creates here. The suite walk-through runs it. */
 const REQUIRE = commandsOf('guides/require-policies.md').filter((command) => !command.includes(' run '));
@@ -27,6 +32,11 @@ type Excerpt = (page: string) => string;
 /** The part of a page from a heading on. */
 function from(heading: string): Excerpt {
   return (page) => page.slice(page.indexOf(`\n## ${heading}\n`));
+}
+
+/** The part of a page from a heading to the next heading of any level. */
+function only(heading: string): Excerpt {
+  return (page) => page.split(/^#{2,} /m).find((section) => section.startsWith(`${heading}\n`)) ?? '';
 }
 
 function blocksOf(page: string, excerpt: Excerpt = (text) => text): readonly DocumentBlock[] {
@@ -47,6 +57,7 @@ describe('documented commands', () => {
     plane = await startControlPlane();
     reader = await createPluginRunner(plane, 'default');
     await symlink(join(REPOSITORY, 'charts'), join(reader.directory, 'charts'));
+    await mkdir(join(reader.directory, 'images/dist'), { recursive: true });
     await installForeignResources(plane.admin.client, printProgress);
   });
   afterAll(async () => {
@@ -58,6 +69,23 @@ describe('documented commands', () => {
     const shell = await reader.environment();
     const env = { ...shell, PATH: [shell['PATH'], process.env['PATH']].join(delimiter) };
     return await runHostCommand(['/bin/sh', '-c', command], { env, cwd: reader.directory });
+  }
+
+  /** Writes the file with the names of the images, as `npm run images` does after a push. */
+  async function writeImageValues(tag: string): Promise<void> {
+    await writeFile(join(reader.directory, 'images/dist/values.yaml'), `agent: { image: { tag: ${tag} } }`);
+  }
+
+  async function readAgentImage(): Promise<string> {
+    return await run(
+      "kubectl -n runtime-enforcer get daemonset runtime-enforcer-agent -o jsonpath='{..image}'",
+    );
+  }
+
+  /** Installs the chart with more values, in a cluster that may have had the chart before. */
+  async function install(values: string): Promise<void> {
+    await writeImageValues('old');
+    await run(`${INSTALL.find((command) => command.includes('mode=generated')) ?? 'false'} --set ${values}`);
   }
 
   it('work in the documented order', { timeout: 300_000 }, async () => {
@@ -77,7 +105,14 @@ describe('documented commands', () => {
     const [upgrade = ''] = UPGRADE;
     // Once per certificate mode.
     for (const installation of INSTALL.filter(isInstallation)) {
-      await each([installation, ...UPGRADE, ...BREAK_GLASS]);
+      await writeImageValues('old');
+      await each([installation]);
+      await writeImageValues('new');
+      await each(UPGRADE);
+      expect(await readAgentImage()).toMatch(/:new$/);
+      await each(ROLLBACK);
+      expect(await readAgentImage()).toMatch(/:old$/);
+      await each(BREAK_GLASS);
       const webhooks = 'kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations -o name';
       expect(await run(webhooks)).toBe('');
       // An upgrade restores the deleted webhooks.
@@ -93,8 +128,64 @@ describe('documented commands', () => {
     expect(await run('kubectl get crd -o name')).toContain('runtimeenforcer.kubewarden.io');
     await each(UNINSTALL.filter(isCrdDeletion));
     expect(await run('kubectl get crd -o name')).not.toContain('runtimeenforcer.kubewarden.io');
-    const all = [...INSTALL, ...UPGRADE, ...BREAK_GLASS, ...BESIDE, ...UNINSTALL];
+    const all = [...INSTALL, ...UPGRADE, ...ROLLBACK, ...BREAK_GLASS, ...BESIDE, ...UNINSTALL];
     expect(all.filter((command) => !done.has(command))).toEqual([]);
+  });
+
+  it('find the pods that require the agent, before and after an uninstallation', async () => {
+    const [switchOff = 'false', findPlanned = 'false'] = commandsOf(
+      'operate/upgrade.md',
+      only('Replace the pods that require the agent'),
+    );
+    const [findInEmergency = 'false'] = commandsOf('operate/break-glass.md', only('On all nodes'));
+    const bound = '--labels runtimeenforcer.kubewarden.io/policy=deploy-web';
+    const create = async (name: string, options = ''): Promise<string> =>
+      await run(`kubectl -n store run ${name} --image app ${options}`);
+    const previewBoundPod = async (): Promise<string> =>
+      await create('preview', `${bound} --dry-run=server -o yaml`);
+
+    await install('admission.requireNriPlugin=true');
+    await plane.serviceAccount('store', 'default');
+    await expect.poll(previewBoundPod).toContain('runtime-enforcer-agent');
+    await create('web', bound);
+    await create('two-plugins', `${bound} --annotations 'required-plugins.noderesource.dev/pod=- other\n'`);
+    await create(
+      'by-hand',
+      `--annotations 'required-plugins.noderesource.dev/container.by-hand=["runtime-enforcer-agent"]'`,
+    );
+    await create('other-plugin', `--annotations 'required-plugins.noderesource.dev=["other"]'`);
+    await create('unbound');
+    await create('finished', bound);
+    await run(
+      `kubectl -n store patch pod finished --subresource status -p '{"status":{"phase":"Succeeded"}}'`,
+    );
+
+    await run(switchOff);
+    await expect.poll(previewBoundPod).not.toContain('runtime-enforcer-agent');
+    expect(await run(findPlanned)).toBe('store by-hand\nstore two-plugins\nstore web\n');
+    await run('kubectl -n store delete pod web');
+    await create('web', bound);
+    expect(await run(findPlanned)).toBe('store by-hand\nstore two-plugins\n');
+
+    await run('helm uninstall runtime-enforcer -n runtime-enforcer');
+    expect(await run(findInEmergency)).toBe('store by-hand\nstore two-plugins\n');
+    await run('kubectl -n store delete pod by-hand two-plugins');
+    expect(await run(findInEmergency)).toBe('');
+  });
+
+  it("replace the Secret of Prometheus's token, and change the ServiceMonitor that names it", async () => {
+    const read = async (object: string, path: string): Promise<string> =>
+      await run(`kubectl -n runtime-enforcer get ${object} -o jsonpath='{${path}}'`);
+    const monitor = 'servicemonitor/runtime-enforcer-controller';
+    await install('monitoring.serviceMonitor.enabled=true');
+    const secret = `secret/${await read(monitor, '..credentials.name')}`;
+    const uid = await read(secret, '.metadata.uid');
+    const labels = await read(monitor, '.metadata.labels');
+
+    for (const command of NEW_TOKEN) await run(command);
+    expect(await read(secret, '.metadata.uid')).not.toBe(uid);
+    expect(await read(monitor, '.metadata.labels')).not.toBe(labels);
+    await run('helm uninstall runtime-enforcer -n runtime-enforcer');
   });
 });
 
