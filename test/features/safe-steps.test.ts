@@ -1,10 +1,19 @@
 // A user may run each NEXT STEP of `workloads` without reading anything else. No such step breaks a workload.
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
-import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
+import { describeAdvice, type ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import { MESH_LABEL, MESH_SIDECAR } from '../harness/memory-cluster/workload-objects.ts';
-import { listWaiting, MINER, monitor, pass, shell, type Start, startRecording } from './rounds/scene.ts';
+import {
+  listWaiting,
+  MINER,
+  monitor,
+  pass,
+  RECORD,
+  shell,
+  type Start,
+  startRecording,
+} from './rounds/scene.ts';
 
 const ROUND = 'protect cluster --name only-images --mode protect --ready-after 7d';
 const VIOLATIONS = 'violations --workload deployment/web -n shop';
@@ -195,17 +204,39 @@ describe('a policy for a whole namespace', () => {
       await monitor(cluster, 'namespace shop');
       const quiet = await cluster.deploy('quiet');
       await cluster.advance('10s');
-      for (const name of ['web', 'quiet']) expect(await takeStep(cluster, name)).toBe(`${GRADUAL} --dry-run`);
+      expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
+      expect(await takeStep(cluster, 'quiet')).toBe(`${GRADUAL} --dry-run`);
       expect((await findRow(cluster, 'quiet')).note).toBe(
         'Deployment shop/web is not ready for the protect mode of policy only-images',
       );
 
       await pass(cluster, '7d');
-      expect(await takeStep(cluster, 'web')).toBe(`${GRADUAL} --dry-run`);
+      expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
       expect(await takeStep(cluster, 'quiet')).toBe(GRADUAL);
       expect([quiet.exec(...SETUP), web.exec(...SETUP)]).toEqual(['denied', 'reported']);
     },
   );
+
+  it('leads a workload that is older than the policy through a restart to protect mode', async () => {
+    const cluster = await startCluster();
+    const web = await cluster.deploy('web');
+    expect(await takeStep(cluster, 'web')).toBe('protect namespace shop');
+    expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
+    await web.rollOut();
+    expect(await takeStep(cluster, 'web')).toBe(SWITCH);
+    expect(web.exec(...MINER)).toBe('denied');
+  });
+
+  it('restarts no older workload while another policy would deny what its pod ran at the start', async () => {
+    const cluster = await startCluster();
+    await cluster.run('protect cluster');
+    await cluster.advance('5s');
+    (await cluster.deploy('web')).exec(...TOOL);
+    await cluster.untilQuiet();
+    await cluster.run('protect cluster --mode protect', { answer: 'y' });
+    await monitor(cluster, 'namespace shop');
+    expect((await findRow(cluster, 'web')).nextStep).toBe(VIOLATIONS);
+  });
 
   it('protects a workload after seven days, although a cluster policy has only begun to monitor it', async () => {
     const { cluster, quiet, web } = await startNamespace();
@@ -263,6 +294,50 @@ it("previews the switch of a namespace's default policy until the violation of a
   expect(await takeStep(cluster, 'quiet')).toBe('policy protect base -n shop --dry-run');
   await cluster.run('policy ack base --all --reason removed');
   expect(await takeStep(cluster, 'quiet')).toBe('policy protect base -n shop');
+});
+
+it('leads to the review of an old proposal that keeps a bound workload from protect mode', async () => {
+  const cluster = await startCluster({ learning: true });
+  const web = await cluster.deploy('web');
+  web.exec('/app/old-tool');
+  await cluster.untilQuiet();
+  const rulesByContainer = { app: { executables: { allowed: ['/app/server'] } } };
+  await applyPolicy(cluster, 'written', { mode: 'monitor', rulesByContainer });
+  await cluster.run('bind deployment/web written --yes --wait');
+  const { nextStep, note } = await findRow(cluster, 'web');
+  expect(nextStep).toBe('proposal review deploy-web -n shop');
+  expect(note).toMatch(/would deny \/app\/old-tool, which is in proposal deploy-web.*"proposal deny"/);
+  expect((await cluster.tryRun(nextStep)).stdout).toContain('/app/old-tool');
+
+  await cluster.run('proposal deny deploy-web app /app/old-tool');
+  expect((await findRow(cluster, 'web')).nextStep).toBe('protect deployment/web --mode protect -n shop');
+});
+
+it('names a way to protect mode if a command that was not recorded never runs again', async () => {
+  const cluster = await startCluster();
+  await monitor(cluster);
+  const web = await cluster.deploy('web');
+  web.exec('/usr/bin/timeout', { command: ['timeout', '5', 'sync'] });
+  await cluster.untilQuiet();
+  await cluster.run(RECORD);
+  await cluster.run(ROUND);
+  await web.rollOut();
+  const force = 'policy protect cwp/only-images --workload deployment/web -n shop';
+  const early = await findRow(cluster, 'web');
+  expect(early.nextStep).toBe(`${ROUND} --dry-run`);
+  expect(describeAdvice(early)).toMatch(
+    new RegExp(`Wait for that until .* will not run it again.*"${force}"`),
+  );
+
+  await pass(cluster, '8d');
+  const late = await findRow(cluster, 'web');
+  expect(late.nextStep).toBe(`${force} --dry-run`);
+  expect(describeAdvice(late)).toMatch(
+    /will not run it again.* switch the workload to protect mode yourself/,
+  );
+  await cluster.run(force, { answer: 'y' });
+  await cluster.untilQuiet();
+  expect(web.exec(...MINER)).toBe('denied');
 });
 
 describe('a policy in protect mode that the pods do not name yet', () => {

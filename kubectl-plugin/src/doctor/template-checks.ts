@@ -119,7 +119,7 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
       const remedy = `The chart is installed without automatic binding, so set the label ${POLICY_LABEL}=${name} in the pod template.`;
       return [{ ...base, message: `${problem} ${remedy}` }];
     }
-    const command = findReplacement({ ...target, namespace }, object, pods);
+    const command = findReplacement({ ...target, namespace }, { object, pods }, pods)?.command;
     if (command === undefined)
       return [{ ...base, message: `${problem} The workload's next pod will get the label.` }];
     return [

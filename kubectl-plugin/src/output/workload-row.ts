@@ -1,6 +1,6 @@
 import type { PodPolicy, PodShell, PodState } from '@runtime-enforcer/api/status/workloads/workload-state';
 import { formatRelative } from '../base/duration.ts';
-import { describeReadiness, type ListedReadiness } from './readiness.ts';
+import { describeReadiness, formatStep, type ListedReadiness } from './readiness.ts';
 import type { Column } from './table.ts';
 
 /** The state that `workloads` shows. `learning` means that the workload has a proposal but no policy. */
@@ -118,6 +118,9 @@ export function describeAdvice({
   const advice = readiness?.step?.advice ?? [];
   const last = advice.findIndex(({ commands }) => commands !== undefined);
   const texts = advice.slice(0, last + 1).map(({ text }) => text);
+  // A restart that would stop all pods is not in the column NEXT STEP, so the advice must show that command itself.
+  if (readiness?.step?.kind === 'restart' && nextStep.includes(' --dry-run'))
+    return formatStep(readiness.step);
   const isPreview =
     nextStep.endsWith(' --dry-run') && advice[last]?.commands?.[0]?.endsWith(nextStep) !== true;
   return texts.join(' ').replace(/:$/, isPreview ? ': run NEXT STEP without --dry-run' : ': see NEXT STEP');

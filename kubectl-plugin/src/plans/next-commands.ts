@@ -107,7 +107,7 @@ function findNextCommand(
   if (state === 'exempt') return [];
   if (state === 'notEnforceable' || state === 'unknown') return findCauseCommand(workload);
   const missed = findMissedPods(workload);
-  if (missed !== undefined && missed.length > 0) return findReplacement(row, workload.object, missed) ?? [];
+  if (missed !== undefined && missed.length > 0) return findReplacement(row, workload, missed)?.command ?? [];
   if (verdict?.readiness.isWaiting === true && violations === 0) return toPreviewWords(verdict.policy);
   if (violations !== 0) return violationsCommand(row);
   // Suggest promoting the workload's proposal in two cases: no policy checks the workload yet, or a policy already

@@ -8,10 +8,16 @@ import { pluginPrefix, withoutPluginName } from '../base/programs.ts';
 import { statusErrorOf } from '../cluster/objects.ts';
 import type { ListedStep } from '../output/readiness.ts';
 import { formatClusterCommand, shellWord } from '../output/shell-word.ts';
+import { findReplacement, type Replacement } from '../views/workloads/binding-step.ts';
 import { DenialForecast, type ForecastDenial } from '../views/workloads/denial-forecast.ts';
 import type { NamedReadiness } from '../views/workloads/listed-readiness.ts';
 import type { WorkloadDetails, WorkloadFacts } from '../views/workloads/workload-rows.ts';
-import { toReadyAfterWords, USUAL_READY_AFTER } from './protect/readiness-steps.ts';
+import {
+  findRestart,
+  needsRestart,
+  toReadyAfterWords,
+  USUAL_READY_AFTER,
+} from './protect/readiness-steps.ts';
 import { findMissedPods, reviewCommand, violationsCommand } from './protect/workload-steps.ts';
 
 const DRY_RUN = '--dry-run';
@@ -34,6 +40,7 @@ export interface SafeReadinessStep {
 export class SafeSteps {
   readonly #facts: WorkloadFacts;
   readonly #workloads: readonly WorkloadDetails[];
+  readonly #verdicts: readonly NamedReadiness[];
   readonly #forecast: DenialForecast;
   /** A workload that is not ready for the protect mode of the namespace's policy with `allPods`, if there is one. */
   readonly #unready: NamedReadiness | undefined;
@@ -45,6 +52,7 @@ export class SafeSteps {
   ) {
     this.#facts = facts;
     this.#workloads = workloads;
+    this.#verdicts = verdicts;
     this.#forecast = new DenialForecast(facts, workloads);
     const checked = verdicts.flatMap((each) => underNamespacePolicy(each) ?? []);
     // If every workload is scaled to zero, none can become ready, and `--ready-after` would never protect one. Such a
@@ -57,11 +65,12 @@ export class SafeSteps {
   /**
    * Returns the next step for a workload that `protect --ready-after` has left in monitor mode. That is usually the
    * first command of `step`. If the advice has no command, for example because only time must pass, the next step is a
-   * preview of `protect --ready-after`.
+   * preview of `protect --ready-after`. The same preview replaces a restart that would stop all pods.
    */
   ofReadiness(verdict: NamedReadiness, step: ListedStep): SafeReadinessStep {
     const [advised] = step.advice.flatMap(({ commands = [] }) => commands);
-    if (advised === undefined) return { command: formatClusterCommand(toPreviewWords(verdict.policy)), step };
+    const preview = formatClusterCommand(toPreviewWords(verdict.policy));
+    if (advised === undefined) return { command: preview, step };
     const command = withoutPluginName(advised);
     if (step.kind === 'protect' || (step.kind === 'round' && verdict.isClusterPolicyMonitoring))
       return { command: `${command} ${DRY_RUN}`, step };
@@ -70,7 +79,10 @@ export class SafeSteps {
     const key = verdict.stepKey ?? verdict.key;
     const restarted = this.#workloads.find(({ row }) => `${row.kind}/${row.name}` === key);
     const denial = restarted && this.#forecastRestart(restarted);
-    if (restarted === undefined || denial === undefined) return { command, step };
+    if (restarted === undefined || denial === undefined) {
+      const { judged } = this.#verdicts.find((each) => each.key === key) ?? verdict;
+      return { command: findRestart(judged)?.outage === undefined ? command : preview, step };
+    }
     const words = toEvidenceWords(restarted, denial);
     const warning = {
       text: `The workload must start a new pod before it can become ready for protect mode, but ${describeInNewPod(denial)}. Check that program before you restart the workload:`,
@@ -92,18 +104,21 @@ export class SafeSteps {
   ): SafeStep {
     const [command, operand, name] = words;
     if (command === 'kubectl') {
-      const denial = this.#forecastRestart(workload);
-      return denial ? toStep(toEvidenceWords(workload, denial), describeInNewPod(denial)) : toStep(words);
+      // The command replaces the pods that `autoBind` has missed.
+      const replacement = findReplacement(workload.row, workload, findMissedPods(workload) ?? []);
+      const purpose = 'only a new pod gets the policy label';
+      const showNote = ['workloads', '-o', 'wide', '-n', workload.row.namespace];
+      return this.#ofRestart({ command: words, outage: replacement?.outage }, workload, purpose, showNote);
     }
     if (command === 'bind') return this.#ofRollout(words, workload, name);
-    if (command === 'policy' && operand === 'protect') return this.#ofSwitch(words, name, verdict);
+    if (command === 'policy' && operand === 'protect') return this.#ofSwitch(words, workload, name, verdict);
     if (command !== 'protect' || words.includes(DRY_RUN)) return toStep(words);
     if (operand === 'cluster') return this.#ofClusterSwitch(words);
     if (operand === 'namespace') return toStep(words);
     // The command is `protect WORKLOAD`. With `--mode protect`, it switches the workload's own policy. Without that
     // option, it binds the workload to a policy in monitor mode, which replaces the pods.
     if (words.join(' ').includes(' --mode protect'))
-      return this.#ofSwitch(words, workload.own?.metadata.name, verdict);
+      return this.#ofSwitch(words, workload, workload.own?.metadata.name, verdict);
     return this.#ofRollout(words, workload, workload.intended?.metadata.name);
   }
 
@@ -121,6 +136,7 @@ export class SafeSteps {
   /** Checks a command that switches the policy `name` of this namespace to protect mode. */
   #ofSwitch(
     words: readonly string[],
+    workload: WorkloadDetails,
     name: string | undefined,
     verdict: NamedReadiness | undefined,
   ): SafeStep {
@@ -132,11 +148,23 @@ export class SafeSteps {
     const isForAllPods = policy.spec.binding.allPods === true;
     const unready = isForAllPods ? this.#unready : undefined;
     if (denial === undefined && unready === undefined) return toStep(words);
+    const own = isForAllPods && verdict ? underNamespacePolicy(verdict) : undefined;
     // `--ready-after` protects this workload, and leaves the workloads that are not ready in monitor mode.
-    if (isForAllPods && isReadyForUsualTime(verdict && underNamespacePolicy(verdict)))
-      return toStep(toReadyAfterWords(policy));
-    if (denial !== undefined)
-      return toStep(preview, `in protect mode, policy ${denial.policy} would deny ${denial.path}`);
+    if (isReadyForUsualTime(own)) return toStep(toReadyAfterWords(policy));
+    const restart = own && needsRestart(own.judged) ? findRestart(own.judged) : undefined;
+    if (restart !== undefined) {
+      const purpose = 'the workload must start a new pod to become ready for protect mode';
+      return this.#ofRestart(restart, workload, purpose, toPreviewWords(policy));
+    }
+    if (denial !== undefined) {
+      const problem = `in protect mode, policy ${denial.policy} would deny ${denial.path}`;
+      if (denial.proposal === undefined) return toStep(preview, problem);
+      // The preview of the switch reads no proposals, so it would show no problem.
+      return toStep(
+        reviewCommand({ ...workload.row, proposal: denial.proposal }),
+        `${problem}, which is in proposal ${denial.proposal}. If that program is still needed, allow it with "policy allow". Otherwise remove it from the proposal with "proposal deny"`,
+      );
+    }
     // The preview of `policy protect` does not check readiness. That of `--ready-after` says what each workload lacks.
     return toStep(
       toPreviewWords(policy),
@@ -148,6 +176,26 @@ export class SafeSteps {
   #ofRollout(words: readonly string[], workload: WorkloadDetails, name: string | undefined): SafeStep {
     const denial = this.#forecast.inNewPod(workload, name);
     return denial ? toStep([...words, DRY_RUN], describeInNewPod(denial)) : toStep(words);
+  }
+
+  /**
+   * Checks a kubectl command that replaces pods. Unlike the plugin's commands, it asks no question before it acts.
+   * @param purpose a part of a sentence that says why the workload needs a new pod
+   * @param harmless the arguments of the command to suggest instead if all pods would stop
+   */
+  #ofRestart(
+    { command, outage }: Replacement,
+    workload: WorkloadDetails,
+    purpose: string,
+    harmless: readonly string[],
+  ): SafeStep {
+    const denial = this.#forecastRestart(workload);
+    if (denial !== undefined) return toStep(toEvidenceWords(workload, denial), describeInNewPod(denial));
+    if (outage === undefined) return toStep(command);
+    return toStep(
+      harmless,
+      `${purpose}, but ${outage}. When you can accept that outage, run: ${formatClusterCommand(command)}`,
+    );
   }
 
   #forecastRestart(workload: WorkloadDetails): ForecastDenial | undefined {
@@ -179,8 +227,8 @@ function isReadyForUsualTime(verdict: NamedReadiness | undefined): boolean {
 }
 
 /** Returns the command that shows the exec. `violations` would not list an exec that only learning has recorded. */
-function toEvidenceWords({ row }: WorkloadDetails, { source }: ForecastDenial): readonly string[] {
-  return source === 'violation' ? violationsCommand(row) : reviewCommand(row);
+function toEvidenceWords({ row }: WorkloadDetails, { proposal }: ForecastDenial): readonly string[] {
+  return proposal === undefined ? violationsCommand(row) : reviewCommand(row);
 }
 
 function describeInNewPod({ policy, path }: ForecastDenial): string {

@@ -32,8 +32,10 @@ import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
 import { describeMissedContainers, predictContainers } from '../../views/workloads/missed-containers.ts';
 import { listPolicies } from '../../views/pods/protection-facts.ts';
 import {
+  ALL_PODS_STOP,
   breaksSelector,
   findRolloutBlocker,
+  stopsAllPods,
   waitsForReadyPods,
 } from '../../views/workloads/rollout-progress.ts';
 import { warnOfUnreadyPods } from '../../views/workloads/stalled-rollout.ts';
@@ -113,6 +115,8 @@ export async function planBinding(
   const workload = { kind: resource.kind, name: object.metadata.name };
   for (const loss of describeRebinding(policies, containers, [before, policy], workload))
     warnings.push(`${LOWERS} ${loss}`);
+  if (stopsAllPods(object, resource))
+    warnings.push(`${ALL_PODS_STOP}, so the workload is unavailable until a new pod is ready`);
 
   // Prepare a warning about the recorded shell commands that the new policy would deny. Those commands are stored in
   // the violations of the workload's earlier policies, so pair every policy of the namespace with the new spec. The new

@@ -13,7 +13,7 @@ import type { Paragraph } from '../../output/paragraphs.ts';
 import type { ListedStep } from '../../output/readiness.ts';
 import { formatArguments, shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { findReplacement } from '../../views/workloads/binding-step.ts';
+import { findReplacement, type Replacement } from '../../views/workloads/binding-step.ts';
 import type { NamedReadiness } from '../../views/workloads/listed-readiness.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
 import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
@@ -32,7 +32,7 @@ const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
   noGrant:
     'No narrow rule allows what the workload runs. The command "violations" shows wider rules that would allow it, and what else those rules allow.',
   notRepeated:
-    'The workload started a shell before the policy began to record arguments, so the shell command is unknown. You can allow that shell command only after the workload has run it again.',
+    'The workload started a shell before the policy began to record arguments, so the shell command is unknown. You can allow that shell command only after the workload has run it again. If the workload will not run it again, or if you have allowed it already, then waiting longer does not help, and you must switch the workload to protect mode yourself.',
   unrecordable:
     'A credential in a shell command of the workload was redacted, so it is not known whether the policy allows that shell command.',
   noStart:
@@ -89,15 +89,18 @@ export function describeStep(
         toCommand(toReadyAfterWords(policy, readyAfter)),
       ]);
     case 'restart': {
-      const commands = listRestarts(judged);
-      if (commands.length === 0)
+      const restart = findRestart(judged);
+      if (restart === undefined)
         return saying(
           'The policy has not yet seen what the current version of the workload runs at startup. The workload can become ready for protect mode only after a new pod has started, so wait for its next pod.',
         );
-      return saying(
-        'The policy has not yet seen what the workload runs at startup. Wait for its next rollout, or restart it:',
-        commands,
-      );
+      const action =
+        restart.outage === undefined
+          ? 'Wait for its next rollout, or restart it:'
+          : `If you restart the workload, ${restart.outage}. Wait for its next rollout, or restart it when you can accept that outage:`;
+      return saying(`The policy has not yet seen what the workload runs at startup. ${action}`, [
+        [kubectlPrefix(), ...restart.command.slice(1).map(shellWord)].join(' '),
+      ]);
     }
     case 'start':
       return saying(
@@ -119,10 +122,15 @@ export function describeStep(
         return saying(
           `While a temporary exception allows a program, that program is not reported. The workload has such an exception, so its time in monitor mode counts only from ${date}.`,
         );
-      if (step.awaits === 'command')
-        return saying(
-          `The workload started a shell before the policy began to record arguments. Its shell command can be allowed once the workload has run that shell command again. Wait for that until ${date}.`,
+      if (step.awaits === 'command') {
+        // These commands stand inside the text, because the first command of the advice becomes the NEXT STEP.
+        const switches = exceptions.map(
+          (each) => `"${toProtectWords(policy, each).map(shellWord).join(' ')}"`,
         );
+        return saying(
+          `The workload started a shell before the policy began to record arguments. Its shell command can be allowed once the workload has run that shell command again. Wait for that until ${date}. If the workload will not run it again, or if you have allowed it already, you can switch the workload to protect mode yourself with ${switches.join(' and ')}.`,
+        );
+      }
       return saying(`With --ready-after ${readyAfter.text}, the workload can be protected from ${date}.`);
     }
     case 'protect': {
@@ -139,7 +147,7 @@ export function describeStep(
       ];
       return saying(
         sentences.join(' '),
-        exceptions.map((each) => toProtectCommand(policy, each)),
+        exceptions.map((each) => toCommand(toProtectWords(policy, each))),
       );
     }
   }
@@ -263,27 +271,37 @@ function describeCost(denied: WorkloadCheck['denied']): string {
 }
 
 /**
- * Returns a list with the kubectl command that restarts the workload or deletes one of its pods. The list is empty if
- * there is no such command, as for a Job or a CronJob.
+ * Returns the kubectl command that restarts the workload or deletes one of its pods. The result is undefined if there
+ * is no such command, as for a Job or a CronJob.
  */
-function listRestarts({ workload, namespace, object, pods }: WorkloadCheck): string[] {
+export function findRestart({ workload, namespace, object, pods }: WorkloadCheck): Replacement | undefined {
   const running = pods.filter((pod) => !isFinished(pod));
   // If another object owns the workload, its controller may undo a `rollout restart`. So suggest deleting a pod
   // instead.
-  const words = findReplacement(
-    { ...workload, namespace },
-    object?.owner === undefined ? object : undefined,
-    running,
-  );
-  return words === undefined ? [] : [[kubectlPrefix(), ...words.slice(1).map(shellWord)].join(' ')];
+  const restartable = object?.owner === undefined ? object : undefined;
+  return findReplacement({ ...workload, namespace }, { object: restartable, pods: running }, running);
 }
 
-function toProtectCommand(policy: WorkloadPolicy, { workload, image, container }: PolicyException): string {
+/** Returns whether a new pod is what the workload needs next to become ready for protect mode. */
+export function needsRestart(judged: WorkloadCheck): boolean {
+  const step = chooseStep(judged, {
+    kind: judged.workload.kind,
+    naming: judged.naming,
+    // If protect mode would deny an exec, a restart alone does not help. These two values rule the restart out then.
+    isAcknowledged: false,
+    hasGrant: () => true,
+    leastObservedMs: USUAL_READY_AFTER.ms,
+    nowMs: clusterNowMs(),
+  });
+  return step.kind === 'restart';
+}
+
+function toProtectWords(policy: WorkloadPolicy, { workload, image, container }: PolicyException): string[] {
   const words = ['policy', 'protect', policyOperand(policy)];
   if (workload !== undefined) words.push('--workload', workloadOperand(workload));
   if (image !== undefined) words.push('--image', image);
   if (container !== undefined) words.push('--container', container);
-  return toCommand([...words, '-n', policy.metadata.namespace]);
+  return [...words, '-n', policy.metadata.namespace];
 }
 
 function toCommand(words: readonly string[]): string {

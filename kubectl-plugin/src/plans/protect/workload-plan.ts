@@ -35,6 +35,7 @@ import { previewDenials } from './protection-preview.ts';
 import { warnOfRecordings } from './recording.ts';
 import { writeRules } from '../rules/stricter-rules.ts';
 import { awaitPods } from '../rollout-wait.ts';
+import { ALL_PODS_STOP } from '../../views/workloads/rollout-progress.ts';
 import { SafeSteps } from '../safe-steps.ts';
 import { awaitPolicy } from '../waits.ts';
 import {
@@ -199,7 +200,7 @@ function remarksOn(entry: Entry): readonly string[] {
   const { workload, step } = entry;
   const object = has(entry, 'bind', 'unbind') && !keepsLabel(entry) ? workload.object : undefined;
   const remarks: string[] = [];
-  if (object?.stopsAllPods === true) remarks.push('all pods stop during the rollout');
+  if (object?.stopsAllPods === true) remarks.push(ALL_PODS_STOP);
   if (has(entry, 'protect') && !workload.hasRun) remarks.push(NEVER_RAN);
   remarks.push(...step.remarks);
   if (object?.tool !== undefined) remarks.push(`managed by ${object.tool}`);

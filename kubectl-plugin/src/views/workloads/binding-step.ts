@@ -1,8 +1,9 @@
 // Suggests how to bind a workload whose policy exists but whose pods do not name it yet. `promote`, `workloads` and
 // `doctor` all print this advice.
-import type { Pod } from '../../base/kube-types.ts';
+import { activeCondition, type Pod } from '../../base/kube-types.ts';
 import { describeCommittedLabel } from '../../cluster/git-managers.ts';
-import type { WorkloadObject } from './workload-pods.ts';
+import { ALL_PODS_STOP } from './rollout-progress.ts';
+import type { WorkloadPods } from './workload-pods.ts';
 
 /**
  * The warning for a workload that a Kubernetes operator manages. It says why adding, changing or removing the policy
@@ -54,6 +55,13 @@ export function toExportCommand(
   return ['export', proposal, '--proposals', '--deny-drift', ...flags, '-n', namespace];
 }
 
+export interface Replacement {
+  /** The words of the command, beginning with `kubectl`. */
+  readonly command: readonly string[];
+  /** Set if the command leaves the workload without a ready pod. It is a part of a sentence that tells the user so. */
+  readonly outage: string | undefined;
+}
+
 /**
  * Returns the kubectl command that replaces a workload's pods, for example so that `autoBind` labels the new ones.
  * If no rollout would replace them, the command deletes only the first pod in `missed`, and the result is undefined if
@@ -61,13 +69,27 @@ export function toExportCommand(
  */
 export function findReplacement(
   { kind, name, namespace }: Readonly<Record<'kind' | 'name' | 'namespace', string>>,
-  object: WorkloadObject | undefined,
+  { object, pods }: Pick<WorkloadPods, 'object' | 'pods'>,
   missed: readonly Pod[],
-): readonly string[] | undefined {
+): Replacement | undefined {
   if (kind === 'Job' || kind === 'CronJob') return undefined;
-  if (object?.progress !== undefined && object.blocker === undefined)
-    return ['kubectl', 'rollout', 'restart', `${kind.toLowerCase()}/${name}`, '-n', namespace];
-  // Suggest deleting only one pod at a time, so that the workload stays available.
+  if (object?.progress !== undefined && object.blocker === undefined) {
+    return {
+      command: ['kubectl', 'rollout', 'restart', `${kind.toLowerCase()}/${name}`, '-n', namespace],
+      outage: object.stopsAllPods ? ALL_PODS_STOP : undefined,
+    };
+  }
+  // Suggest deleting only one pod at a time, so that the other pods keep the workload available.
   const [pod] = missed;
-  return pod && ['kubectl', 'delete', 'pod', pod.metadata.name, '-n', namespace];
+  if (pod === undefined) return undefined;
+  const command = ['kubectl', 'delete', 'pod', pod.metadata.name, '-n', namespace];
+  if (pods.some((other) => other.metadata.name !== pod.metadata.name && isServing(other)))
+    return { command, outage: undefined };
+  if (kind === 'Pod')
+    return { command, outage: 'Kubernetes does not create this pod again after its deletion' };
+  return { command, outage: 'all pods stop, because the workload has no other pod that is ready' };
+}
+
+function isServing(pod: Pod): boolean {
+  return pod.metadata.deletionTimestamp === undefined && activeCondition(pod, 'Ready') !== undefined;
 }

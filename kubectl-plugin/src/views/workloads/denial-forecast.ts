@@ -23,7 +23,8 @@ export interface ForecastDenial {
   readonly policy: string;
   /** The program, for a message. A tenant chose this path. */
   readonly path: string;
-  readonly source: KnownExec['source'];
+  /** The name of the proposal that has the exec. It is undefined if the exec is known from a violation. */
+  readonly proposal?: string;
 }
 
 /** The labels of a workload's pods and the policies of its namespace, as they would be after a command. */
@@ -133,7 +134,7 @@ export class DenialForecast {
       };
       const enteredContainers = findEntered(object === undefined ? pods : [object.template, ...pods]);
       const [denied] = findDenials(change, { records: [], otherExecs, enteredContainers }).denied;
-      if (denied !== undefined) return toDenial(policy, denied);
+      if (denied !== undefined) return { ...toDenial(policy, denied.exec), proposal: proposal.metadata.name };
     }
     return undefined;
   }
@@ -146,8 +147,7 @@ function findAmongViolations(
   for (const exec of records) {
     for (const { policy, rules } of listProtecting(exec, outlook)) {
       const decision = decideRecorded(rules, asViolation(exec));
-      if (decision.outcome === 'violation' && decision.action === 'protect')
-        return toDenial(policy, { source: 'violation', exec });
+      if (decision.outcome === 'violation' && decision.action === 'protect') return toDenial(policy, exec);
     }
   }
   return undefined;
@@ -164,6 +164,6 @@ function templateLabelsOf({ object, pods }: WorkloadDetails): Map<string, string
   return new Map(pod && labelsOf(pod));
 }
 
-function toDenial({ metadata }: WorkloadPolicy, { source, exec }: KnownExec): ForecastDenial {
-  return { policy: metadata.name, path: exec.executablePath || 'a file without a path', source };
+function toDenial({ metadata }: WorkloadPolicy, exec: KnownExec['exec']): ForecastDenial {
+  return { policy: metadata.name, path: exec.executablePath || 'a file without a path' };
 }

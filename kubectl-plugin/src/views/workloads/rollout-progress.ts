@@ -117,9 +117,12 @@ export function breaksSelector({ spec }: Workload, policy: string | undefined): 
   });
 }
 
+/** The words with which messages warn of a rollout for which {@link stopsAllPods} is true. */
+export const ALL_PODS_STOP = 'all pods stop during the rollout';
+
 /** Whether a rollout takes all pods down before a new one is available. */
 export function stopsAllPods(object: Workload, resource: WorkloadResource): boolean {
-  const { total } = progressOf(object, resource);
+  const { total, available, isReported } = progressOf(object, resource);
   if (total === 0 || !hasRollouts(resource) || findRolloutBlocker(object, resource)) return false;
   const { strategy, updateStrategy } = object.spec ?? {};
   if (strategy?.type === 'Recreate') return true;
@@ -131,7 +134,9 @@ export function stopsAllPods(object: Workload, resource: WorkloadResource): bool
   const hasSurge = toPodCount(maxSurge, total) > 0;
   // Without `maxSurge`, a rollout must stop at least one old pod before it starts a new one.
   const stopped = hasSurge ? unavailable : Math.max(unavailable, 1);
-  return stopped >= total;
+  // A StatefulSet that does not wait for ready pods may begin with its only available pod.
+  const ignoresUnready = resource.kind === 'StatefulSet' && !waitsForReadyPods(object, resource);
+  return stopped >= (ignoresUnready && isReported ? Math.min(available, total) : total);
 }
 
 /** Converts `maxSurge` or `maxUnavailable`, which is a number or a percentage of `total`, to a number of pods. */
