@@ -13,11 +13,14 @@ export class Account {
    * - `none`: `policy protect` has ended its waiting, which is the user's own decision.
    */
   promised: 'all' | 'reported' | 'none' = 'all';
+  /** While this is set, a proposal records each file that the application starts. Those files are promised too. */
+  isLearning = false;
   readonly #title: string;
   readonly #story: Story;
   readonly #counts = new Map<Task, number>();
   /** The last violation of each task. */
   readonly #reported = new Map<Task, Start>();
+  readonly #learnedPaths = new Set<string>();
   readonly #attacks: Start[] = [];
 
   constructor(title: string, story: Story) {
@@ -42,7 +45,9 @@ export class Account {
     for (const start of task.listStarts(count)) {
       const verdict = pod.exec(...start);
       if (verdict === 'reported') this.#reported.set(task, start);
-      if (verdict !== 'denied' || !this.#isPromised(task)) continue;
+      const [path] = start;
+      if (verdict !== 'denied' && this.isLearning) this.#learnedPaths.add(path);
+      if (verdict !== 'denied' || !(this.#isPromised(task) || this.#learnedPaths.has(path))) continue;
       const schedule = typeof task.schedule === 'number' ? 'weekly' : task.schedule;
       this.#story.report(
         'Safe',

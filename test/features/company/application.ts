@@ -169,7 +169,7 @@ export class Application {
   }
 
   async #createObject(): Promise<void> {
-    const { namespace, name, kind, life, operator, keepsLastRun } = this.profile;
+    const { namespace, name, kind, life, operator, keepsLastRun, isRecreated } = this.profile;
     const generated = `${name}-${String(++this.#generation).padStart(5, '0')}`;
     const replicas = life === 'scaled' ? 0 : 1;
     let options: DeployOptions = { ...this.#template(), kind, replicas };
@@ -184,6 +184,7 @@ export class Application {
       options = { ...options, owner: { ...operator, name: generated } };
       objectName = `${generated}-${kind.toLowerCase()}`;
     }
+    if (isRecreated) options = { ...options, spec: { strategy: { type: 'Recreate' } } };
     if (kind === 'Pod') options = { ...options, podSpec: { restartPolicy: 'Never' } };
     if (kind === 'CronJob' && !keepsLastRun)
       options = { ...options, jobSpec: { ttlSecondsAfterFinished: 2 } };

@@ -1,18 +1,26 @@
 import { expect, it } from 'vitest';
 import { listSeeds } from '../seeds.ts';
-import { playCompany, type Role } from './company.ts';
+import { playCompany } from './company.ts';
+import { playOldCompany } from './old-company.ts';
+import type { Story } from './story.ts';
 
-async function expectNoFindings(seed: number, role: Role): Promise<void> {
-  const { findings, lines } = await playCompany(seed, role);
+function expectNoFindings(seed: number, { findings, lines }: Story): void {
   const repeat = `For the whole story: SEED=${seed} npx vitest run test/features/company`;
   const details = process.env['SEED'] === undefined ? repeat : lines.join('\n');
   expect(findings, [...findings, details].join('\n')).toEqual([]);
 }
 
 it.each(listSeeds(30))('protects company %i safely, with no gain for an intruder', async (seed) => {
-  await expectNoFindings(seed, 'reader');
+  expectNoFindings(seed, await playCompany(seed, 'reader'));
 });
 
 it.each(listSeeds(3))('does no harm in company %i if each next step is run unread', async (seed) => {
-  await expectNoFindings(seed, 'follower');
+  expectNoFindings(seed, await playCompany(seed, 'follower'));
 });
+
+it.each(listSeeds(6))(
+  'leads company %i from no policy to protect mode if each next step is run unread',
+  async (seed) => {
+    expectNoFindings(seed, await playOldCompany(seed));
+  },
+);

@@ -21,7 +21,7 @@ import { Story } from './story.ts';
 import { drawCrowd, drawProfiles, type Profile, withOptionPair } from './profiles.ts';
 import { PLAYED_DAYS, WEEK_DAYS } from './tasks.ts';
 
-const DAY_MS = 86_400_000;
+export const DAY_MS = 86_400_000;
 const LAST_DISTURBED_DAY = 2 * WEEK_DAYS;
 /** Each obstacle can hide the next for a week: a loss, a weekly task, its grant, a start, and the time after it. */
 const MAX_WEEKS = 9;
@@ -29,7 +29,7 @@ const PAIR_SEED_OFFSET = 1_000_003;
 /** The second administrator goes on for at least this long, to meet the steps of workloads that never become ready. */
 const LEAST_FOLLOWED_DAYS = 3 * WEEK_DAYS;
 /** These commands exit with 3 if they have found something. */
-const REPORTING_COMMANDS = /^(doctor|proposal review)/;
+export const REPORTING_COMMANDS = /^(doctor|proposal review)/;
 
 /** `reader` is the {@link Administrator}, and `follower` is the {@link StepFollower}. */
 export type Role = 'reader' | 'follower';
@@ -72,7 +72,7 @@ class Company implements Desk {
     const ofPairs = new SeededRandom(seed + PAIR_SEED_OFFSET);
     const profiles = drawProfiles(random).map((profile) => withOptionPair(ofPairs, profile));
     this.#administrator = new Administrator(this, { distrustsOptions: ofPairs.below(3) === 0 });
-    this.#follower = role === 'follower' ? new StepFollower(this) : undefined;
+    this.#follower = role === 'follower' ? new StepFollower(this, world) : undefined;
     this.#profiles = [...profiles, ...(seed % 6 === 0 ? drawCrowd(random) : [])];
     this.#hasIntruder = seed % 2 === 0;
     this.#shellRulesDay = random.below(4) === 0 ? random.pick(PLAYED_DAYS) : 0;
@@ -239,6 +239,7 @@ class Company implements Desk {
       await this.#world.cluster.advance('5s');
     }
     await follower.takeSteps();
+    if (day % WEEK_DAYS === 0) await follower.acceptOutages();
   }
 
   async #prepareRound(day: number): Promise<void> {

@@ -25,11 +25,15 @@ interface Shape {
    * - `run`: a pod starts at night, and succeeds. `queue`: each pod runs until the next one starts.
    */
   readonly life: 'service' | 'scaled' | 'run' | 'queue';
+  /** Set for a Deployment with the strategy `Recreate`. */
+  readonly isRecreated?: true;
   /** The kind of which an operator creates one object for each run or revision. */
   readonly operator?: { readonly apiVersion: string; readonly kind: string };
 }
 
 const WEB: Shape = { stem: 'web', kind: 'Deployment', life: 'service' };
+const DATABASE: Shape = { stem: 'db', kind: 'StatefulSet', life: 'service' };
+const UPLOADS: Shape = { ...WEB, stem: 'uploads', isRecreated: true };
 const REPORT: Shape = { stem: 'report', kind: 'CronJob', life: 'run' };
 /** No list of kinds has its operator, so only a pod that stays can show that it runs once. */
 const DUMP: Shape = {
@@ -44,7 +48,7 @@ const SHAPES: readonly Shape[] = [
   WEB,
   REPORT,
   REPORT,
-  { stem: 'db', kind: 'StatefulSet', life: 'service' },
+  DATABASE,
   { stem: 'logs', kind: 'DaemonSet', life: 'service' },
   { stem: 'consumer', kind: 'Deployment', life: 'scaled' },
   { stem: 'import', kind: 'Job', life: 'run' },
@@ -81,6 +85,15 @@ export interface Profile extends Shape {
 
 export function drawProfiles(random: SeededRandom): Profile[] {
   return Array.from({ length: COMPANY_SIZE }, (_, index) => drawProfile(random, random.pick(SHAPES), index));
+}
+
+/** Draws a company whose database and first web server are older than the installation. */
+export function drawOldProfiles(random: SeededRandom): Profile[] {
+  const old = [DATABASE, WEB].map((shape, index) => ({ ...drawProfile(random, shape, index), firstDay: 0 }));
+  const others = Array.from({ length: COMPANY_SIZE - old.length }, (_, index) =>
+    drawProfile(random, random.pick([...SHAPES, UPLOADS]), old.length + index),
+  );
+  return [...old, ...others];
 }
 
 export function withOptionPair(random: SeededRandom, profile: Profile): Profile {

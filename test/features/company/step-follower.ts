@@ -1,19 +1,30 @@
-// The second administrator switches the cluster policy once, as "Run in production" says. Apart from that, this
-// administrator runs each next step that `workloads` suggests, and reads nothing else.
-import type { ListedWorkload } from '../../../kubectl-plugin/src/output/workload-row.ts';
+// The second administrator runs each next step that `workloads` suggests, and reads nothing else. Only the team of a
+// workload reads the advice on a restart that stops all pods.
+import { describeAdvice, type ListedWorkload } from '../../../kubectl-plugin/src/output/workload-row.ts';
 import { fromGuide } from '../rounds/guide.ts';
 import type { Desk } from './administrator.ts';
+import type { World } from './disturbances.ts';
 
 /** The step of a workload that has no row, such as a finished Job. `workloads` prints it in a note. */
 const STEP_IN_NOTE = /^ {2}NEXT STEP: (.*)/gm;
 /** Such as `/web` in `kubectl rollout restart deployment/web -n shop`, or the pod in `kubectl delete pod web-x`. */
 const RESTART = /^kubectl (?:rollout restart \w+\/|delete pod )(\S+) -n (\S+)$/;
+const OUTAGE = /all pods stop.* (kubectl (?:rollout restart|delete pod) \S+ -n [\w-]+)/;
+
+export type FollowerDesk = Pick<Desk, 'type' | 'read' | 'restart'>;
+
+/** Returns the restart that the note or the advice of a workload names together with its outage. */
+export function findRestartWithOutage(row: ListedWorkload): string | undefined {
+  return OUTAGE.exec(`${row.note} ${describeAdvice(row)}`)?.[1];
+}
 
 export class StepFollower {
-  readonly #desk: Desk;
+  readonly #desk: FollowerDesk;
+  readonly #world: World;
 
-  constructor(desk: Desk) {
+  constructor(desk: FollowerDesk, world: World) {
     this.#desk = desk;
+    this.#world = world;
   }
 
   async switchClusterPolicy(): Promise<void> {
@@ -31,8 +42,33 @@ export class StepFollower {
     for (const step of steps) {
       const [, name, namespace] = RESTART.exec(step) ?? [];
       if (name === undefined) await this.#desk.type(step);
-      else restarts.push(`${namespace}/${name}`);
+      else {
+        this.#checkAvailable(step, name);
+        restarts.push(`${namespace}/${name}`);
+      }
     }
     if (restarts.length > 0) await this.#desk.restart(restarts);
+  }
+
+  /** Each team accepts the outage that the advice names, and restarts its workload. */
+  async acceptOutages(): Promise<void> {
+    const { stdout } = await this.#desk.read('workloads -A -o json');
+    const restarts: string[] = [];
+    for (const row of JSON.parse(stdout) as ListedWorkload[]) {
+      const [, name, namespace] = RESTART.exec(findRestartWithOutage(row) ?? '') ?? [];
+      if (name !== undefined) restarts.push(`${namespace}/${name}`);
+    }
+    if (restarts.length > 0) await this.#desk.restart(restarts);
+  }
+
+  /** The controllers in memory know no update strategy, so the profile says what Kubernetes would do. */
+  #checkAvailable(step: string, name: string): void {
+    const { applications, story } = this.#world;
+    for (const { profile, runningPods, title } of applications) {
+      if (!name.startsWith(profile.name)) continue;
+      const isRollingDeployment = profile.kind === 'Deployment' && step.includes('rollout restart');
+      const staysAvailable = isRollingDeployment ? profile.isRecreated !== true : runningPods.length > 1;
+      if (!staysAvailable) story.report('Available', title, `loses its last pod by "${step}"`);
+    }
   }
 }
