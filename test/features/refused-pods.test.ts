@@ -1,4 +1,11 @@
+import {
+  AGENT_COMPONENT,
+  CONTAINER_EVENT,
+  containerFieldPath,
+} from '@runtime-enforcer/api/resources/container-event';
 import { expect, it } from 'vitest';
+import type { Finding } from '../../kubectl-plugin/src/doctor/facts.ts';
+import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 
 const REFUSES = 'protect mode refuses to start its pods, because the agent cannot check them';
@@ -59,4 +66,65 @@ it("knows a sandbox of any name from the agent's Event, and exempts a bare pod b
   expect(preview).toMatch(new RegExp(`Pod shop/first: ${REFUSES} .*kernel of their own.*\\n.* --image `));
   await runExemptions(cluster, preview);
   expect(await start('second')).toBe(true);
+});
+
+it('ends the refusal of an init container when it exits with 0, for the plugin and the metrics alike', async () => {
+  const cluster = await startCluster();
+  await cluster.run('protect cluster --mode protect --yes');
+  const { pod } = await cluster.deploy('web', {
+    podSpec: { initContainers: [{ name: 'setup', image: 'shop/web:1' }] },
+  });
+  const values = async (name: string) =>
+    (await cluster.controller.series(`runtime_enforcer_${name}`)).filter(
+      ({ labels, value }) => labels['k8s_namespace_name'] === 'shop' && value > 0,
+    );
+  // The controller notices a loss of protection only while this metric is scraped.
+  const scrapeForSevenMinutes = async () => {
+    for (let minute = 0; minute < 7; minute++) {
+      await cluster.advance('1m');
+      await values('workloads_lost_protection');
+    }
+  };
+  await scrapeForSevenMinutes();
+
+  const judgeAfter = async (terminated: object) => {
+    const path = `/api/v1/namespaces/shop/pods/${pod.name}`;
+    const stored = cluster.api.get(path) ?? expect.fail();
+    const initContainerStatuses = [{ name: 'setup', state: { terminated } }];
+    cluster.api.put(path, { ...stored, status: { ...(stored['status'] as object), initContainerStatuses } });
+    await scrapeForSevenMinutes();
+    const rows = JSON.parse((await cluster.tryRun('workloads -o json')).stdout) as ListedWorkload[];
+    const findings = JSON.parse((await cluster.tryRun('doctor -o json')).stdout) as Finding[];
+    return {
+      plugin: rows.map(({ state }) => state),
+      metric: (await values('workloads')).map(({ labels }) => labels['state']),
+      isLost: (await values('workloads_lost_protection')).length > 0,
+      isFinding: findings.some(({ message }) => message.includes('prevented from starting')),
+    };
+  };
+
+  // The agent that wrote this Event has exited since, so no later Event says that the container has started.
+  cluster.api.put('/api/v1/namespaces/shop/events/refusal', {
+    source: { component: AGENT_COMPONENT, host: pod.node.name },
+    reason: CONTAINER_EVENT.refused,
+    message: 'Container setup was prevented from starting: the agent is taking the node over.',
+    involvedObject: {
+      kind: 'Pod',
+      namespace: 'shop',
+      name: pod.name,
+      fieldPath: containerFieldPath('setup'),
+    },
+  });
+  expect(await judgeAfter({ exitCode: 128 })).toEqual({
+    plugin: ['notEnforceable'],
+    metric: ['notEnforceable'],
+    isLost: true,
+    isFinding: true,
+  });
+  expect(await judgeAfter({ exitCode: 0 })).toEqual({
+    plugin: ['protected'],
+    metric: ['protected'],
+    isLost: false,
+    isFinding: false,
+  });
 });

@@ -30,14 +30,18 @@ interface ContainerStatus {
   readonly state?: {
     readonly running?: object;
     readonly waiting?: { readonly message?: string };
-    readonly terminated?: { readonly message?: string };
+    readonly terminated?: { readonly message?: string; readonly exitCode?: number };
   };
 }
 
 export interface PodContainers {
   /** The names of the containers that are running or can still start. */
   readonly active: readonly string[];
-  readonly running: readonly string[];
+  /**
+   * The names of the containers that are running, or whose current run has ended with the exit code 0. An earlier
+   * refusal of such a container is over. Other exit codes do not show that, because a refused start also has one.
+   */
+  readonly started: readonly string[];
   /** A message with the container runtime's error, if the agent refused to let one of the containers start. */
   readonly refusal: string | undefined;
   /** The pod's RuntimeClass. It is empty for the default runtime. */
@@ -79,7 +83,9 @@ export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): 
   const statuses = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
   // A debug container stays in the spec after it has ended and never starts again, so it does not count as active.
   const ended = namesOf(ephemeralContainerStatuses.filter(({ state }) => state?.terminated !== undefined));
-  const [refusal] = statuses.flatMap(({ name, state }) => {
+  const [refusal] = statuses.flatMap((container) => {
+    if (hasStarted(container)) return [];
+    const { name, state } = container;
     const message = state?.waiting?.message ?? state?.terminated?.message ?? '';
     return message.includes(REFUSAL_PHRASE) ? [`container ${name} was refused: ${message}`] : [];
   });
@@ -87,7 +93,7 @@ export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): 
     active: namesOf([...initContainers, ...containers, ...ephemeralContainers]).filter(
       (name) => !ended.includes(name),
     ),
-    running: namesOf(statuses.filter(({ state }) => state?.running !== undefined)),
+    started: namesOf(statuses.filter(hasStarted)),
     refusal,
     runtimeClassName,
   };
@@ -199,7 +205,7 @@ export function eventsOfPod(
  * @param events the Events of this pod, or undefined if they cannot be listed
  */
 export function findPodProblem(
-  { refusal, running, runtimeClassName }: PodContainers,
+  { refusal, started, runtimeClassName }: PodContainers,
   events: readonly ContainerEvent[] | undefined,
 ): string | undefined {
   // A RuntimeClass may be a sandbox that the agent cannot check. Only an Event would show that, so without access to
@@ -209,8 +215,12 @@ export function findPodProblem(
   // If the agent refused to let a container start, prefer the agent's Event to the message in the container's status.
   // The Event gives the reason without the runtime's own wording, and some runtimes leave the reason out of the status.
   const isRefused = ({ reason, fieldPath }: ContainerEvent): boolean =>
-    reason === CONTAINER_EVENT.refused && !running.map(containerFieldPath).includes(fieldPath);
+    reason === CONTAINER_EVENT.refused && !started.map(containerFieldPath).includes(fieldPath);
   return events?.find((event) => isUnchecked(event) || isRefused(event))?.message ?? refusal;
+}
+
+function hasStarted({ state }: ContainerStatus): boolean {
+  return state?.running !== undefined || state?.terminated?.exitCode === 0;
 }
 
 function namesOf(containers: readonly { readonly name: string }[]): string[] {
