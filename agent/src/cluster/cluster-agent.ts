@@ -45,6 +45,11 @@ const POLICY_SYNC_TIMEOUT_MS = 5_000;
  * would not know the policies of a namespace that is new to the node.
  */
 const HELD_POLICY_SYNC_TIMEOUT_MS = 30_000;
+/**
+ * How long the agent may take to bind the runtime's list of containers before that counts as its own failure. If the
+ * runtime returns after a long outage, the previous agent can ask for the node just while a healthy agent binds the list.
+ */
+const BINDING_GRACE_MS = 30_000;
 const EVENT_RENEWAL_MS = 60_000;
 
 /** An agent that takes its policies from the API server. */
@@ -218,15 +223,23 @@ export function createClusterAgent(parts: {
     failures,
     timings,
   });
-  /** Whether the runtime has sent its list of containers, and the agent has not yet succeeded in binding them. */
-  let hasUnboundList = false;
+  /**
+   * The `performance.now()` time from which the agent counts as failed, because it has not bound the runtime's list of
+   * containers. It is Infinity while no list waits. After an error, the agent counts as failed until it has bound a list.
+   */
+  let bindingDueMs = Infinity;
   const connect = (handlers: NriHandlers): NriPlugin => {
     const observed: NriHandlers = {
       ...handlers,
       async synchronize(...list) {
-        hasUnboundList = true;
-        await handlers.synchronize(...list);
-        hasUnboundList = false;
+        bindingDueMs = Math.min(bindingDueMs, performance.now() + BINDING_GRACE_MS);
+        try {
+          await handlers.synchronize(...list);
+          bindingDueMs = Infinity;
+        } catch (error) {
+          bindingDueMs = 0;
+          throw error;
+        }
       },
     };
     if (handover !== undefined) return handover.toPlugin(observed);
@@ -291,7 +304,7 @@ export function createClusterAgent(parts: {
       await watch.restore(await store.read());
       if (isStopped) return;
       watch.start();
-      health.hasDoneOwnPart = () => !hasUnboundList && watch.countOverdue() === 0;
+      health.hasDoneOwnPart = () => performance.now() < bindingDueMs && watch.countOverdue() === 0;
       void watch.loaded.then(parts.onNodeChange);
       void watch.complete.then(parts.onNodeChange);
       // Start the two periodic tasks now. `node.start` below waits for the container runtime, possibly forever, and the

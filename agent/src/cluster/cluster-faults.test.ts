@@ -146,6 +146,69 @@ it('only waits while the runtime is silent, and has failed if it cannot bind the
   expect(health.unreadiness()).toBeUndefined();
 });
 
+describe('while it binds the list of containers, the agent', () => {
+  /** How far the monotonic clock is ahead of the real time. */
+  let skippedMs: number;
+  beforeEach(() => {
+    skippedMs = 0;
+    const now = performance.now.bind(performance);
+    vi.spyOn(performance, 'now').mockImplementation(() => now() + skippedMs);
+  });
+  afterEach(() => vi.restoreAllMocks());
+
+  /** Sends the list on the agent's next connection, and keeps the agent binding it until `finish` is called. */
+  async function holdBinding() {
+    const [entered, released] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
+    const reconcile = vi.spyOn(kernel.binder, 'reconcile').mockImplementation(async (...list) => {
+      reconcile.mockRestore();
+      entered.resolve(undefined);
+      await released.promise;
+      return await kernel.binder.reconcile(...list);
+    });
+    const plugin = await runtime.accept(WITHIN.timeout);
+    await plugin.configure();
+    const answered = plugin.synchronize([], []);
+    await entered.promise;
+    const finish = async (): Promise<void> => {
+      released.resolve(undefined);
+      await answered;
+      await expect.poll(() => health.unreadiness(), WITHIN).toBeUndefined();
+    };
+    return { plugin, finish };
+  }
+
+  it('has failed only after 30 seconds, which begin again with the next list', async () => {
+    const starting = agent.start();
+    const first = await holdBinding();
+    const atFirst = health.unreadiness();
+    skippedMs += 30_000;
+    const later = health.unreadiness();
+    await first.finish();
+    await starting;
+
+    first.plugin.hangUp();
+    const second = await holdBinding();
+    const withNextList = health.unreadiness();
+    await second.finish();
+    expect([atFirst, later, withNextList].map((each) => each?.isWaiting)).toEqual([true, false, true]);
+  });
+
+  it('gets no more time by trying again after an error', async () => {
+    const starting = agent.start();
+    const plugin = await runtime.accept(WITHIN.timeout);
+    vi.spyOn(kernel.binder, 'reconcile').mockRejectedValueOnce(new Error('the map is broken'));
+    await plugin.configure();
+    await expect(plugin.synchronize([], [])).rejects.toThrow();
+    plugin.hangUp();
+
+    const retry = await holdBinding();
+    const unreadiness = health.unreadiness();
+    await retry.finish();
+    await starting;
+    expect(unreadiness).toMatchObject({ isWaiting: false });
+  });
+});
+
 describe('an API server', () => {
   it('that never responds delays the NRI connection, but no container start', async () => {
     const held: FakeRequest[] = [];

@@ -24,7 +24,7 @@ export interface HealthSubjects {
   policies?: { waitingFor(): string | undefined; unfetched(): readonly string[] } | undefined;
   /**
    * Returns whether the agent has done its own part of starting. If it is still not ready then, it waits for the
-   * container runtime or the API server.
+   * container runtime or the API server, or has only just received the runtime's list of containers.
    */
   hasDoneOwnPart?: (() => boolean) | undefined;
 }
