@@ -43,6 +43,7 @@ struct RingBuffers {
 	std::condition_variable changed;
 	bool handed_over = false;
 	std::atomic<bool> stopping = false;
+	int poll_error = 0; /* the errno that ended the thread; read only after the thread was joined */
 	napi_threadsafe_function to_javascript = nullptr;
 	std::optional<Napi::Promise::Deferred> stopped;
 
@@ -87,8 +88,10 @@ struct RingBuffers {
 			waiting.push_back({reader->poll_fd(), POLLIN, 0});
 		waiting.push_back({wake->get(), POLLIN, 0});
 		while (!stopping) {
-			if (poll(waiting.data(), waiting.size(), -1) < 0 && errno != EINTR)
+			if (poll(waiting.data(), waiting.size(), -1) < 0 && errno != EINTR) {
+				poll_error = errno;
 				break;
+			}
 			bool any = stopping;
 			for (size_t i = 0; i < readers.size() && !stopping; i++) {
 				if (!(waiting[i].revents & POLLIN))
@@ -148,6 +151,16 @@ static void join_before_exit(void *data)
 		buffers->thread.join();
 }
 
+/* Raises an uncaught exception. Otherwise the process would keep running, and never read a record again. */
+static void report_poll_error(napi_env env, int error)
+{
+	const Napi::HandleScope scope(env);
+	const Failure failure{error, "startReader",
+			      "the reader thread cannot wait for records: poll failed: " + error_text(error)};
+	if (is_alive(env))
+		napi_fatal_exception(env, to_javascript(env, failure).Value());
+}
+
 /* The thread has let go of the function, and the last batch has been delivered. */
 static void finish(napi_env env, void *data, void *)
 {
@@ -159,6 +172,8 @@ static void finish(napi_env env, void *data, void *)
 	napi_remove_env_cleanup_hook(env, join_before_exit, &buffers);
 	buffers.readers.clear();
 	buffers.wake.reset();
+	if (buffers.poll_error != 0 && !buffers.stopping)
+		report_poll_error(env, buffers.poll_error);
 	if (buffers.stopped) {
 		const Napi::HandleScope scope(env);
 		try {

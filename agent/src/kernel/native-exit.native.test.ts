@@ -44,6 +44,20 @@ describe('a process', () => {
     expect(stderr).toContain('Error: the receiver failed');
   });
 
+  test('ends as uncaught when the reader thread can no longer wait for records', async () => {
+    // poll() fails with EINVAL if it gets more file descriptors than the process may open. The records wake the thread,
+    // so that it calls poll() again.
+    const { code, stderr } = await exitOf(`${WITH_BUFFERS}
+      const { execFileSync } = await import('node:child_process');
+      native.startReader(buffers, () => undefined, { maxBatch: 8 });
+      execFileSync('prlimit', ['--pid', String(process.pid), '--nofile=1:']);
+      trigger();`);
+    expect(code).toBe(1);
+    expect(stderr).toContain(
+      'Error: the reader thread cannot wait for records: poll failed: Invalid argument (EINVAL)',
+    );
+  });
+
   test('continues to receive if it handles the exception', async () => {
     const program = `${WITH_BUFFERS}
       let batches = 0;

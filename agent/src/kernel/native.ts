@@ -180,6 +180,7 @@ export interface Native {
    * records (1 to 65,536). A ring buffer must have only one reader. The reader keeps the process alive until `stop()`.
    * At most one batch is delivered in each iteration of the event loop, while further records wait in the ring buffer.
    * If `onBatch` returns a promise, that promise must not reject, and the next batch and `stop()` wait for it.
+   * If the thread can no longer wait for records, it ends, and the process gets an uncaught exception.
    */
   startReader(
     buffers: readonly NativeMap[],
