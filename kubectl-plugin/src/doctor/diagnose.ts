@@ -14,6 +14,7 @@ import { checkRollouts } from './rollout-checks.ts';
 import { checkResources } from './resource-checks.ts';
 import { checkRunningPrograms } from './running-programs.ts';
 import { checkStartupTaints } from './startup-checks.ts';
+import { checkTerminatingPods } from './terminating-pods.ts';
 import { checkUncheckedContainers } from './unchecked-containers.ts';
 import { helmPrefix, kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
@@ -25,6 +26,7 @@ const INSTALLATION_CHECKS = [
   checkWebhookCall,
   checkCertificates,
   checkAgents,
+  checkTerminatingPods,
   checkAgentMetrics,
   checkStartupTaints,
   checkExcludedNodes,

@@ -31,6 +31,8 @@ export interface ClusterFacts {
   readonly controllers: Known<readonly Pod[]>;
   /** The pods of Runtime Enforcer's components that are in the phase Pending. */
   readonly pendingPods: Known<readonly Pod[]>;
+  /** The terminating pods on nodes whose new agent is not ready. The list is empty if the pods could not be read. */
+  readonly terminatingPods?: readonly Pod[];
   /** The nodes that should have an agent. The others are in `excludedNodes`. */
   readonly nodes: Known<readonly Node[]>;
   /** The nodes of the cluster, including the excluded nodes. It is unset if `nodes` already has them all. */

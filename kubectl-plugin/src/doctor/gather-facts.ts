@@ -53,6 +53,7 @@ import {
 import { listLabelledRevisions } from './lost-protection.ts';
 import { PRIVILEGED_LABEL } from './platform-checks.ts';
 import { fetchLeftoverExceptions, fetchStillMonitored } from './readiness-check.ts';
+import { listTerminatingPods } from './terminating-pods.ts';
 import { metricsOf } from '../cluster/agent-metrics.ts';
 import { readPodOwners } from '../cluster/pod-owners.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
@@ -133,6 +134,7 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     agents,
     controllers,
     pendingPods,
+    terminatingPods: itemsOf(await known(listTerminatingPods(client, itemsOf(agents), itemsOf(nodes)))),
     nodes,
     csiNodes,
     creationFailures,

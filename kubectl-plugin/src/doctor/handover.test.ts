@@ -60,6 +60,33 @@ describe('a barred pod', () => {
     expect(found[0]?.message).toContain(log);
   });
 
+  const OUT_OF_MEMORY = { terminated: { reason: 'OOMKilled', exitCode: 137 } };
+  const FAILED = { terminated: { reason: 'Error', exitCode: 1 } };
+  const describeBarred = async (container: object) =>
+    (await findings(upgrading(BARS, newAgent({ name: 'agent', restartCount: 1, ...container }))))[0]?.message;
+
+  it.each([
+    ['runs again', { state: { running: {} }, lastState: OUT_OF_MEMORY }],
+    ['waits for its restart', { state: CRASHED.state, lastState: OUT_OF_MEMORY }],
+    ['has just been killed', { state: OUT_OF_MEMORY, lastState: FAILED }],
+  ])('that ran out of memory and %s gets the chart value to raise, and no log', async (_, container) => {
+    const message = await describeBarred(container);
+    expect(message).toMatch(/last ended with the reason OOMKilled.*agent\.resources\.limits\.memory/);
+    expect(message).not.toContain('kubectl logs');
+  });
+
+  it('that ended for another reason gets that reason, and its log', async () => {
+    const message = await describeBarred({ state: { running: {} }, lastState: FAILED });
+    expect(message).toMatch(/last ended with the reason Error \(exit code 1\)\..*kubectl logs .* --previous/);
+    expect(message).not.toContain('memory');
+  });
+
+  it('gets no reason if only an injected container has ended', async () => {
+    const message = await describeBarred({ name: 'proxy', state: { running: {} }, lastState: OUT_OF_MEMORY });
+    expect(message).toContain('kubectl logs');
+    expect(message).not.toMatch(/last ended|memory/);
+  });
+
   it('is not named once it is deleted', async () => {
     expect(await findings(upgrading(BARS))).toEqual([]);
   });

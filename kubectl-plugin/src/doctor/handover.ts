@@ -10,16 +10,31 @@ import { describePodState, logsOf } from './stalled-pods.ts';
 
 /** Describes a new agent that failed after it took its node, and to which the previous agent now refuses the node. */
 export function describeBarredAgent(agent: Pod): Cause {
-  const hasRestarted = agent.status?.containerStatuses?.some(({ restartCount }) => restartCount > 0) === true;
-  const log = `${kubectlPrefix()} logs -n ${agent.metadata.namespace ?? ''} ${agent.metadata.name} --tail=50${hasRestarted ? ' --previous' : ''}`;
   return {
     message:
       `This new agent failed after it had taken the node over, and its pod is not ready (${describePodState(agent)}). ` +
       'The previous agent serves the node again, and does not hand it to this pod a second time, so the upgrade cannot finish. ' +
-      `Look for the cause with "${log}", and then correct the upgrade or roll it back. ` +
-      'To try again without a change, delete the pod:',
+      `${adviseOnFailure(agent)} To try again without a change, delete the pod:`,
     repair: `${kubectlPrefix()} delete pod ${targetOf(agent)}`,
   };
+}
+
+/** Says why the container of a failed agent last ended, if it has ended, and what the user should do next. */
+function adviseOnFailure({ metadata, status }: Pod): string {
+  const containers = status?.containerStatuses ?? [];
+  const container = containers.find(({ name }) => name === 'agent');
+  const ended = container?.state?.terminated ?? container?.lastState?.terminated;
+  // The kernel kills an agent that is out of memory without warning, so the agent's log shows no error.
+  if (ended?.reason === 'OOMKilled')
+    return (
+      "The new agent's container last ended with the reason OOMKilled, which means that it ran out of memory. " +
+      "Upgrade again with a higher limit in the chart's value agent.resources.limits.memory, or roll the upgrade back."
+    );
+  const hasRestarted = containers.some(({ restartCount }) => restartCount > 0);
+  const log = `${kubectlPrefix()} logs -n ${metadata.namespace ?? ''} ${metadata.name} --tail=50${hasRestarted ? ' --previous' : ''}`;
+  const advice = `Look for the cause with "${log}", and then correct the upgrade or roll it back.`;
+  if (ended?.reason === undefined) return advice;
+  return `The new agent's container last ended with the reason ${ended.reason} (exit code ${ended.exitCode}). ${advice}`;
 }
 
 /**
