@@ -332,6 +332,36 @@ describe('learning into proposals', () => {
     ]);
   });
 
+  it('does not report the start of a container again to a proposal that was created later', async () => {
+    putDeployment(cluster);
+    await start({ freshMs: 50 });
+    const web = container('web-1', { pid: process.pid, boundAtStart: true });
+    const ofFirstProcess = { pid: process.pid, caller: '/bin/sh' };
+    learner.events([
+      learned(web, '/bin/sh', { pid: process.pid, caller: 'FirstProgram' }),
+      learned(web, '/bin/env', ofFirstProcess),
+    ]);
+    await until('observations', () => learner.state().observations === 2);
+    cluster.remove(WEB);
+    let count = 1n;
+    await until('the proposal again', () => {
+      learner.counts([repeated(web, '/bin/env', ++count, NOW_MS + 1)]);
+      return has('/bin/env')();
+    });
+    learner.events([learned(web, '/bin/sh', { key: fakeKey('later'), caller: '/bin/server' })]);
+    await drained();
+    // Running processes and libraries are stored with the container's first program, which is `/bin/sh` too.
+    const path = Buffer.from('/bin/server');
+    programs.set(web.containerId, [{ pid: process.pid, path, kind: 'file', otherMountNamespace: false }]);
+    learner.events([learned(web, '/bin/id', { caller: '/bin/sh' })]);
+    const current = () => observations.entries().flatMap(({ ended, value }) => (ended ? [] : [value]));
+    await until('the processes', () => current().some(({ processes }) => processes !== undefined));
+    expect(current().filter(({ firstProcess }) => firstProcess)).toEqual([]);
+    expect(current().find(({ executablePath }) => executablePath === '/bin/sh')?.callers).toMatchObject([
+      { caller: '/bin/server' },
+    ]);
+  });
+
   describe('a counter that is read after its proposal was deleted', () => {
     let attacked: BoundContainer;
     let restarted: BoundContainer;

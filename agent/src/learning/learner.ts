@@ -77,6 +77,7 @@ export interface LearnerOptions {
 interface Followed {
   readonly container: BoundContainer;
   readonly path: ExecutablePath;
+  /** The first of these execs, as the template for later reports. See {@link withoutStart}. */
   readonly first: Execs;
   count: bigint;
 }
@@ -149,7 +150,7 @@ export function createLearnerWithOutput(
     };
     output.add(container, path.value, first, kind);
     return output.isLearning(container.containerId)
-      ? { container, path: path.value, first, count: 1n }
+      ? { container, path: path.value, first: withoutStart(first), count: 1n }
       : undefined;
   };
 
@@ -277,6 +278,14 @@ export function createLearnerWithOutput(
       await output.stop();
     },
   };
+}
+
+/**
+ * Removes the fields which say that an exec was part of the container's start. A later report must not repeat them. If
+ * a user has deleted the proposal in between, the new proposal would count as complete without the entrypoint.
+ */
+function withoutStart({ firstProcess: _firstProcess, loads: _loads, callers = [], ...execs }: Execs): Execs {
+  return { ...execs, ...mergeTraits({ callers: callers.filter(({ caller }) => caller !== FIRST_PROGRAM) }) };
 }
 
 function toCaller(call: Call, path: ExecutablePath, origin: ExecOrigin): ReturnType<typeof toObservedCaller> {
