@@ -1028,6 +1028,25 @@ describe('a proposal', () => {
     });
   });
 
+  it('gets the execs of pods that were looked up before and after their workload was created again', async () => {
+    putDeployment(cluster, { pods: ['web-1'] });
+    await start();
+    const earlier = container('web-1');
+    learner.events([learned(earlier, '/bin/server')]);
+    await drained();
+    const proposal = object(WEB);
+    for (const path of ['deployments/web', 'replicasets/web-5d59d67564'])
+      cluster.remove(`/apis/apps/v1/namespaces/shop/${path}`);
+    const { deployment } = putDeployment(cluster, { pods: ['web-2'] });
+    put({ spec: proposal['spec'], metadata: { uid: proposal.metadata.uid, ownerReferences: [] } });
+    learner.events([learned(container('web-2'), '/bin/new')]);
+    await drained();
+    learner.events([learned(earlier, '/bin/a'), learned(container('web-2'), '/bin/b')]);
+    await drained();
+    expect(allowed()).toEqual(['/bin/server', '/bin/new', '/bin/a', '/bin/b']);
+    expect(object(WEB).metadata['ownerReferences']).toMatchObject([{ uid: deployment.metadata.uid }]);
+  });
+
   it('of a previous workload of the same name delays learning until it is deleted', async () => {
     const { deployment } = putDeployment(cluster);
     put({ spec: {}, metadata: { ownerReferences: [{ kind: 'Deployment', name: 'web', uid: 'earlier' }] } });

@@ -45,6 +45,21 @@ export interface ProposalUpdate {
   readonly rules: RulesByContainer;
   /** The proposal's UID, which shows whether the proposal was deleted and created again. */
   readonly uid: string | undefined;
+  /** The workload's UID, if it had to be read from the API server for this update. */
+  readonly confirmedUid?: string | undefined;
+}
+
+/**
+ * What the agent knows about the UID of a proposal's workload. The UID from the pod's lookup can be outdated, because
+ * `kubectl delete --cascade=orphan` lets a user create a workload again while its pods keep running.
+ */
+interface Ownership {
+  /** Whether the agent may change the proposal's owner references. */
+  readonly mayAdopt: boolean;
+  /** The UID that was read for an earlier update. */
+  readonly confirmedUid: string | undefined;
+  /** The result of {@link readWorkloadUid}, if the workload was read for this update. */
+  readonly existing?: { readonly uid: string | undefined };
 }
 
 function createProposal(
@@ -64,15 +79,16 @@ function createProposal(
 
 /**
  * Computes a proposal with the missing paths added. If `mayAdopt` is set, it also fills in a missing reference to the
- * owner. Returns `marked` instead if the proposal is marked for promotion.
+ * owner. Returns `marked` instead if the proposal is marked for promotion, and `ownerUnknown` if the workload must be
+ * read first.
  * @throws UnusableProposalError, TerminatingProposalError
  */
 function updateProposal(
   current: KubeObject,
   workload: OwnedWorkload,
   paths: readonly LearnedPath[],
-  { mayAdopt }: { readonly mayAdopt: boolean },
-): ProposalUpdate | 'marked' {
+  ownership: Ownership,
+): ProposalUpdate | 'marked' | 'ownerUnknown' {
   const name = objectKey(current);
   const { labels, ownerReferences, deletionTimestamp, namespace } = current.metadata;
   if (deletionTimestamp !== undefined)
@@ -93,8 +109,9 @@ function updateProposal(
   }
   const { metadata, spec: known } = parsed.value;
   if (isMarkedForPromotion(metadata.labels.get(PROMOTE_LABEL))) return 'marked';
-  const wanted = ownersOf(name, metadata.ownerReferences, workload);
-  const owners = mayAdopt ? wanted : metadata.ownerReferences;
+  const wanted = ownersOf(name, metadata.ownerReferences, workload, ownership);
+  if (wanted === undefined) return 'ownerUnknown';
+  const owners = ownership.mayAdopt ? wanted : metadata.ownerReferences;
   const { rules, added, refused } = addPaths(known.rulesByContainer, paths);
   const isSame = added.length === 0 && owners === metadata.ownerReferences;
   const object: KubeObject = {
@@ -105,26 +122,42 @@ function updateProposal(
   return { object: isSame ? undefined : object, added, refused, rules, uid: current.metadata.uid };
 }
 
+/** Returns the owner references that a proposal should have, or undefined if the workload must be read first. */
 function ownersOf(
   name: string,
   owners: readonly OwnerReference[],
   workload: OwnedWorkload,
-): readonly OwnerReference[] {
-  if (owners.some(({ uid }) => uid === workload.uid)) return owners;
-  const own = ownerReference(workload);
+  { confirmedUid, existing }: Ownership,
+): readonly OwnerReference[] | undefined {
+  const ownUids = [workload.uid, confirmedUid, existing?.uid];
+  if (owners.some(({ uid }) => uid !== undefined && ownUids.includes(uid))) return owners;
   const [other] = owners;
-  if (other === undefined) return [own];
-  if (other.kind !== workload.kind || other.name !== workload.name) {
+  if (other !== undefined && (other.kind !== workload.kind || other.name !== workload.name)) {
     throw new UnusableProposalError(
       `proposal ${name} belongs to ${other.kind} ${other.name}, not to ${workload.kind} ${workload.name}; ` +
         'delete it or correct its owner reference',
     );
   }
-  if (other.uid === undefined || other.uid === '') return [own, ...owners.slice(1)];
+  if (existing === undefined) return undefined;
+  if (other?.uid === undefined || other.uid === '') {
+    // The garbage collector deletes a proposal whose owner does not exist. So add no owner while the workload is missing.
+    if (existing.uid === undefined) return owners;
+    return [ownerReference({ ...workload, uid: existing.uid }), ...owners.slice(1)];
+  }
   throw new TerminatingProposalError(
     `proposal ${name} belongs to a previous ${workload.kind} ${workload.name} (uid ${other.uid}); ` +
       'Kubernetes removes it with its owner',
   );
+}
+
+/** Reads the UID of the workload with this kind and name. Returns undefined if it is missing or is being deleted. */
+async function readWorkloadUid(
+  client: ApiClient,
+  { resource, namespace, name }: OwnedWorkload,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const object = await readObject(client, { path: objectPath({ resource, namespace, name }), signal });
+  return object?.metadata['deletionTimestamp'] === undefined ? object?.metadata.uid : undefined;
 }
 
 /**
@@ -166,6 +199,8 @@ const FIELD_MANAGER = 'runtime-enforcer-agent';
 interface WantedProposal {
   readonly name: string;
   readonly workload: OwnedWorkload;
+  /** See {@link ProposalUpdate.confirmedUid}. If the proposal's owner has this UID, the workload is not read again. */
+  readonly confirmedUid?: string | undefined;
   readonly pending: ReadonlyMap<string, LearnedPath>;
 }
 
@@ -177,25 +212,28 @@ interface WantedProposal {
  */
 export async function writeProposal(
   client: ApiClient,
-  { name, workload, pending }: WantedProposal,
+  { name, workload, confirmedUid, pending }: WantedProposal,
   signal: AbortSignal,
 ): Promise<ProposalUpdate | 'marked' | 'absent'> {
   const { namespace } = workload;
-  let mayAdopt = true;
+  let ownership: Ownership = { mayAdopt: true, confirmedUid };
   for (;;) {
     try {
       const reference = { resource: WORKLOAD_POLICY_PROPOSALS, namespace, name };
       const { result } = await updateWithResult(
         { client, reference, signal, fieldManager: FIELD_MANAGER },
         (current) => {
-          const update = updateProposal(current, workload, [...pending.values()], { mayAdopt });
-          return { wanted: update === 'marked' ? undefined : update.object, result: update };
+          const update = updateProposal(current, workload, [...pending.values()], ownership);
+          return { wanted: typeof update === 'string' ? undefined : update.object, result: update };
         },
       );
-      return result;
+      if (result === 'marked') return result;
+      if (result !== 'ownerUnknown') return { ...result, confirmedUid: ownership.existing?.uid };
+      ownership = { ...ownership, existing: { uid: await readWorkloadUid(client, workload, signal) } };
+      continue;
     } catch (error) {
-      if (mayAdopt && isAdoptionForbidden(error)) {
-        mayAdopt = false;
+      if (ownership.mayAdopt && isAdoptionForbidden(error)) {
+        ownership = { ...ownership, mayAdopt: false };
         continue;
       }
       ignoreNotFound(error);

@@ -102,9 +102,13 @@ export type PathOutcome = 'listed' | 'matched' | 'pending' | 'refused' | 'stoppe
 interface Proposal {
   readonly name: string;
   workload: OwnedWorkload;
+  /** The UID that the workload had when a write last needed to read it. It can be newer than `workload.uid`. */
+  confirmedUid: string | undefined;
   pending: Map<string, LearnedPath>;
   /** The proposal's allow-lists as of the last read or write. */
   listed: RulesByContainer | undefined;
+  /** The `performance.now()` time at which `listed` was last discarded because the workload's UID had changed. */
+  discardedAtMs: number;
   readonly refused: Set<string>;
   /** The proposal's UID as of the last read or write. */
   uid: string | undefined;
@@ -185,7 +189,7 @@ export class ProposalWriter {
   offer(name: string, workload: OwnedWorkload, path: LearnedPath, containerCreatedMs: number): PathOutcome {
     if (this.#options.isStopped(workload.namespace, name)) return 'stopped';
     const key = `${workload.namespace}/${name}`;
-    const proposal = this.#proposalOf(key, name, workload);
+    const proposal = this.#proposalOf(key, name, workload, containerCreatedMs);
     if (proposal === undefined) return 'refused';
     if (performance.now() < proposal.stoppedUntilMs) return 'stopped';
     const id = pathKey(path);
@@ -324,6 +328,7 @@ export class ProposalWriter {
   #applyUpdate(key: string, proposal: Proposal, update: ProposalUpdate): void {
     const { added, refused, rules, uid } = update;
     this.#setUid(key, proposal, uid);
+    proposal.confirmedUid = update.confirmedUid ?? proposal.confirmedUid;
     proposal.listed = rules;
     proposal.isReadAwaited = false;
     proposal.readAtMs = performance.now();
@@ -396,14 +401,25 @@ export class ProposalWriter {
     return retryMs;
   }
 
-  #proposalOf(key: string, name: string, workload: OwnedWorkload): Proposal | undefined {
+  #proposalOf(
+    key: string,
+    name: string,
+    workload: OwnedWorkload,
+    containerCreatedMs: number,
+  ): Proposal | undefined {
     const known = this.#proposals.get(key);
     if (known !== undefined) {
       if (known.workload.uid !== workload.uid) {
         known.workload = workload;
         known.ownerMissingCount = 0;
-        known.listed = undefined;
-        known.refused.clear();
+        // If a workload was created again while its pods kept running, containers with the old and the new UID take
+        // turns. Discard the cached copy only once for each container, or their paths would stay pending for ever.
+        if (containerCreatedMs > known.discardedAtMs) {
+          known.discardedAtMs = performance.now();
+          known.confirmedUid = undefined;
+          known.listed = undefined;
+          known.refused.clear();
+        }
       }
       return known;
     }
@@ -411,8 +427,10 @@ export class ProposalWriter {
     const created: Proposal = {
       name,
       workload,
+      confirmedUid: undefined,
       pending: new Map<string, LearnedPath>(),
       listed: undefined,
+      discardedAtMs: Number.NEGATIVE_INFINITY,
       refused: new Set<string>(),
       uid: undefined,
       readAtMs: Number.NEGATIVE_INFINITY,

@@ -13,6 +13,7 @@ import { toLabelSelector, LabelSelectorError, matchesLabels } from '@runtime-enf
 /** A workload that was verified to own a pod. It has the fields that an owner reference needs. */
 export interface OwnedWorkload extends Controller {
   readonly namespace: string;
+  readonly resource: WorkloadType;
   /** The name of the workload's proposal, such as `deploy-web`. It may be too long to be a valid object name. */
   readonly proposalName: string;
 }

@@ -148,7 +148,7 @@ async function findAdopter(
 
 function toOwnedWorkload(type: OwnerKind, namespace: string, name: string, uid: string): OwnedWorkload {
   const { kind, apiVersion, resource } = type;
-  return { kind, name, namespace, apiVersion, uid, proposalName: `${resource.prefix}-${name}` };
+  return { kind, name, namespace, apiVersion, uid, resource, proposalName: `${resource.prefix}-${name}` };
 }
 
 function createRejection(reason: Rejection['reason'], detail: string): Rejection {

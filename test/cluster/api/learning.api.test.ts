@@ -5,6 +5,7 @@ import { ProposalWriter, type WriterTimings } from '@runtime-enforcer/agent/lear
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/resources/limits';
+import { builtInType } from '@runtime-enforcer/api/resources/workload-type';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { optimisticUpdate } from '@runtime-enforcer/kube/optimistic-update';
@@ -244,6 +245,7 @@ describe('many agents', () => {
       name: 'web',
       namespace,
       apiVersion: 'apps/v1',
+      resource: builtInType('Deployment'),
       proposalName: 'deploy-web',
       uid: deployment.metadata.uid ?? '',
     };
