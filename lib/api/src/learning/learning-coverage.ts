@@ -102,7 +102,8 @@ export function persistentMounts(podSpec: unknown, containerName: string): strin
     .map(({ mountPath }) => String(mountPath));
 }
 
-function isStartSeen(observations: readonly Observation[]): boolean {
+/** Returns whether the observations of one container include a start of that container. */
+export function isStartSeen(observations: readonly Observation[]): boolean {
   if (observations.some(({ firstProcess }) => firstProcess === true)) return true;
   const callers = observations.flatMap((each) => each.callers ?? []);
   if (callers.length > 0) return callers.some(({ caller }) => caller === FIRST_PROGRAM);

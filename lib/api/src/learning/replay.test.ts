@@ -200,6 +200,14 @@ it('merges loads in any order, and keeps the state that is farthest from the ima
   expect(mergeLoads([{ files: [library('/tmp/*.so')] }])).toEqual({ incomplete: true });
 });
 
+it.each([
+  ['/bin/server /bin/convert', 'restart the workload'],
+  ['FirstProgram /bin/server', 'upgrade all agents and then restart the workload'],
+])('says how to record the libraries of a container that ran %s', (execs, remedy) => {
+  const { warnings } = promoteChain({ execs: parseExecs(execs), running: [] }, false);
+  expect(warnings).toEqual([expect.stringContaining(`. To record them, ${remedy}`)]);
+});
+
 it("shows a script's children below that script", () => {
   const execs = [
     { caller: 'FirstProgram', path: '/entry.sh' },

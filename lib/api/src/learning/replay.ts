@@ -19,6 +19,7 @@ import {
 } from './call-graph.ts';
 import { findStrayFiles, groupByEntry, loadsOf, msAfterStart, STARTUP_MS } from './learned-files.ts';
 import { observationsOfRules } from './learned-paths.ts';
+import { isStartSeen } from './learning-coverage.ts';
 import { execsOfProposal, simulate, type SimulatedExec } from './simulation.ts';
 import { AFTER_ALL_ENDS, resolveRules, type WrittenRules } from '../policy/effective-rules.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
@@ -160,7 +161,7 @@ function reviewAdditions(
     findings.remarks.add('files from outside the image');
   }
   if (!fromStart && isEnabled(rules, 'drift') && learnedRules.libraries === undefined) {
-    findings.add('notes', name, describeUnwatched(rules));
+    findings.add('notes', name, describeUnwatched(rules, observations));
     if (!isEnabled(rules, 'libraries')) findings.remarks.add('libraries stay allowed');
   }
 }
@@ -258,9 +259,13 @@ function describeAdditions(before: Settings, after: Settings): string[] {
   return texts;
 }
 
-function describeUnwatched(rules: Settings | undefined): string {
+function describeUnwatched(rules: Settings | undefined, observations: readonly Observation[]): string {
   const effect = isEnabled(rules, 'libraries')
     ? 'loading a library that is not from the image will be a violation'
     : 'the policy still lets the container load a library that an attacker has written';
-  return `learning has not recorded which libraries this container loads, so ${effect}. To record them, upgrade all agents and then restart the workload`;
+  // Libraries are recorded only from a container's start. If a start was seen without them, its agent may be too old.
+  const remedy = isStartSeen(observations)
+    ? 'upgrade all agents and then restart the workload'
+    : 'restart the workload';
+  return `learning has not recorded which libraries this container loads, so ${effect}. To record them, ${remedy}`;
 }
