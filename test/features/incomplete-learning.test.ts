@@ -1,10 +1,12 @@
 // A proposal lacks the entrypoint if learning did not see the container start. These tests check that the tools say so.
+import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { expect, it } from 'vitest';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
 
 const CONVERT = '/usr/bin/convert';
-const PROPOSAL =
-  '/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/shop/workloadpolicyproposals/deploy-web';
+const pathOf = (namespace: string, deployment: string): string =>
+  objectPath({ resource: WORKLOAD_POLICY_PROPOSALS, namespace, name: `deploy-${deployment}` });
 
 it('reports a proposal that was deleted under a running pod as incomplete, until a pod starts', async () => {
   const cluster = await startCluster({ learning: true });
@@ -13,13 +15,13 @@ it('reports a proposal that was deleted under a running pod as incomplete, until
   await cluster.untilQuiet();
   expect(await cluster.run('proposal list')).not.toContain('no start seen');
 
-  await cluster.request({ method: 'DELETE', path: PROPOSAL });
+  await cluster.request({ method: 'DELETE', path: pathOf('shop', 'web') });
   for (let round = 0; round < 3; round++) {
     await cluster.skip('11m');
     web.exec(CONVERT, { isForked: true });
     await cluster.advance('1m');
   }
-  expect(cluster.api.get(PROPOSAL)?.['spec']).toMatchObject({
+  expect(cluster.api.get(pathOf('shop', 'web'))?.['spec']).toMatchObject({
     rulesByContainer: { app: { executables: { allowed: [CONVERT] } } },
   });
   expect(await cluster.run('proposal list')).toContain('no start seen');
@@ -40,3 +42,27 @@ it('reports a proposal that was deleted under a running pod as incomplete, until
     'denied',
   ]);
 });
+
+it.each(['', '--deny-drift --mode protect'])(
+  'names each incomplete proposal in export -A --proposals %s',
+  async (options) => {
+    const cluster = await startCluster({ learning: true });
+    const workloads = [await cluster.deploy('old'), await cluster.deploy('older', { namespace: 'bank' })];
+    await cluster.deploy('fresh');
+    await cluster.untilQuiet();
+    for (const { namespace, name } of workloads)
+      await cluster.request({ method: 'DELETE', path: pathOf(namespace, name) });
+    await cluster.skip('11m');
+    for (const workload of workloads) workload.exec(CONVERT, { isForked: true });
+    await cluster.untilQuiet();
+
+    const { code, stdout, stderr } = await cluster.tryRun(`export -A --proposals ${options}`);
+    expect([code, stdout.match(/^kind: /gm)?.length]).toEqual([0, 3]);
+    expect(stderr.match(/\S+: learning is incomplete: [^.]*/g)).toEqual([
+      'bank/deploy-older: learning is incomplete: no start seen',
+      'shop/deploy-old: learning is incomplete: no start seen',
+    ]);
+    expect(stderr).toContain('proposal review deploy-older -n bank');
+    expect(stderr).not.toContain('upgrade');
+  },
+);

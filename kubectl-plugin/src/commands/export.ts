@@ -15,7 +15,8 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { quoteFile } from '../base/input-file.ts';
 import { PluginError, UsageError, validValue } from '../base/plugin-error.ts';
-import { type Terminal, writeNote } from '../base/terminal.ts';
+import { pluginPrefix } from '../base/programs.ts';
+import { type Note, type Terminal, writeNote } from '../base/terminal.ts';
 import { describeApplyLimit } from '../cluster/applied-fields.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
@@ -29,9 +30,11 @@ import {
   proposalOf,
   PROPOSALS,
 } from '../cluster/objects.ts';
+import { readProposalWorkload } from '../cluster/proposal-workload.ts';
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { counted, named } from '../output/named.ts';
 import { preparePromotion, type Promotion } from '../plans/proposals/promotion.ts';
+import { summarizeProposal } from '../views/proposals/proposal-summary.ts';
 import { findUnusualPaths } from '../views/proposals/unusual-paths.ts';
 import { describeCommit } from '../views/workloads/binding-step.ts';
 import { readPromotion } from './promote.ts';
@@ -195,23 +198,32 @@ async function toPolicy(
   const { name, namespace = '' } = object.metadata;
   let proposal = proposalOf(object);
   let policy: WorkloadPolicy;
+  let gaps: readonly string[];
+  let notes: Note[] = [];
   if (promotion === undefined) {
     policy = validValue(promote(proposal, 'monitor'), (problems) => new PluginError(problems));
+    const { podSpec } = await readProposalWorkload({ ...connection, namespace }, proposal);
+    gaps = summarizeProposal(proposal, podSpec).gaps;
   } else {
     const mode = promotion.mode ?? 'monitor';
-    const prepared = await preparePromotion({ ...connection, namespace }, object, {
+    const result = await preparePromotion({ ...connection, namespace }, object, {
       ...promotion,
       name,
       mode,
     });
-    for (const note of prepared.notes) writeNote(terminal, note);
-    proposal = prepared.strengthened;
-    policy = prepared.policy;
-    if (prepared.tool !== undefined) terminal.note(`${describeCommit(prepared.tool, policy.metadata.name)}.`);
+    gaps = summarizeProposal(result.proposal, result.prepared.podSpec).gaps;
+    // `--add-draft` is the remedy for what learning may have missed on a persistent volume.
+    if (promotion.addsDraft === true) gaps = gaps.filter((gap) => gap !== 'persistent volume');
+    proposal = result.strengthened;
+    policy = result.policy;
+    notes = result.notes;
+    if (result.tool !== undefined) notes.push(`${describeCommit(result.tool, policy.metadata.name)}.`);
   }
   const promoted = workloadPolicyObject(policy) as KubeObject;
   if (existing.has(objectKey(promoted)))
     throw new PluginError('a policy with the same name already exists', 'choose another name with --name');
+  warnOfGaps(terminal, object, gaps);
+  for (const note of notes) writeNote(terminal, note);
   for (const [container, paths] of findUnusualPaths(proposal))
     terminal.note(
       escapeUnprintable(
@@ -219,6 +231,17 @@ async function toPolicy(
       ),
     );
   return promoted;
+}
+
+/** Prints a warning that names the proposal, if there are signs that learning has missed some of its programs. */
+function warnOfGaps(terminal: Terminal, proposal: KubeObject, gaps: readonly string[]): void {
+  if (gaps.length === 0) return;
+  const { name, namespace = '' } = proposal.metadata;
+  terminal.note(
+    escapeUnprintable(
+      `warning: ${PROPOSALS.kind} ${objectKey(proposal)}: learning is incomplete: ${gaps.join(', ')}. In protect mode, the exported policy may deny programs that the workload needs. To see what to do: ${pluginPrefix()} proposal review ${name} -n ${namespace}`,
+    ),
+  );
 }
 
 /**
