@@ -90,7 +90,9 @@ async function learn(name: string, index: 0 | 1, path: string): Promise<readonly
   const pod = await eventually(`there is the pod ${podName}`, () => read(PODS, podName));
   requests.length = 0;
   exec({ namespace: NAMESPACE, podName, podUid: pod.metadata.uid ?? '' }, path);
-  await eventually(`${path} is written`, async () => (learner.state().pending === 0 ? true : undefined));
+  await eventually(`${path} is written`, () =>
+    Promise.resolve(learner.state().pending === 0 ? true : undefined),
+  );
   expect(allowedIn(await readProposal(name))).toContain(path);
   return [...requests];
 }
