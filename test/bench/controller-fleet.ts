@@ -1,8 +1,5 @@
-import { type ChildProcess, fork } from 'node:child_process';
-import { on } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { setPriority } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
@@ -24,7 +21,8 @@ import {
 import { agentAddress, createBoundPod, createPodOnNode } from '../harness/controller/simulated-agents.ts';
 import { printProgress } from '../../tools/host/progress.ts';
 import { eventually } from '../harness/runner/eventually.ts';
-import { type AgentsAnswer, type AgentsOrder, boundPodOf } from './controller-agents.ts';
+import { AgentsProcess } from './agents-process.ts';
+import { type AgentsOrder, boundPodOf } from './controller-agents.ts';
 import { cpuSeconds, startCpuClock } from '../harness/host-agent/host-process.ts';
 import type { Report } from './figure.ts';
 
@@ -53,7 +51,7 @@ export interface Fleet {
   readonly plane: ControlPlane;
   readonly agents: number;
   /** The processes of the agents. */
-  readonly children: readonly ChildProcess[];
+  readonly children: readonly AgentsProcess[];
   readonly policies: { get(key: string): Seen | undefined };
   /** Starts a controller with this status interval; by default the current one. */
   readonly start: (
@@ -79,7 +77,7 @@ export async function withFleet(agents: number, action: (fleet: Fleet) => Promis
   if (agents < HANGING + PROCESSES)
     throw new RangeError(`${agents} agents are too few: expected at least ${HANGING + PROCESSES}`);
   const plane = await startControlPlane();
-  const children: ChildProcess[] = [];
+  const children: AgentsProcess[] = [];
   let fixture: ControllerFixture | undefined;
   const policies = createObjectStore<Seen>({
     transform: (object) => {
@@ -124,7 +122,7 @@ export async function withFleet(agents: number, action: (fleet: Fleet) => Promis
     await action({ plane, agents, children, policies, start, settled });
   } finally {
     await watch.stop();
-    for (const child of children) child.kill('SIGKILL');
+    for (const child of children) await child.stop();
     await fixture?.stop();
     await plane.stop();
   }
@@ -189,7 +187,7 @@ async function prepare(
   plane: ControlPlane,
   agents: number,
   port: number,
-  children: ChildProcess[],
+  children: AgentsProcess[],
 ): Promise<void> {
   const { client } = plane.admin;
   printProgress(`${POLICIES} policies, ${agents} agents`);
@@ -230,14 +228,13 @@ async function prepare(
     [healthy, agents],
   ];
   for (const [from = 0, to = 0] of ranges) {
-    const child = fork(join(import.meta.dirname, 'controller-agents.ts'), { stdio: 'inherit' });
+    const child = new AgentsProcess();
     // It stands for many nodes. If it fell behind, the controller would disconnect all of them.
     if (child.pid !== undefined) raisePriority(child.pid);
     const { authority } = plane.credentials;
     const policies = Array.from({ length: POLICIES }, (_, index) => `${NAMESPACE}/${policyName(index)}`);
-    await order(child, { kind: 'start', authority, from, to, port, policies, digest });
-    // These accept connections, and never answer.
-    if (from === healthy) child.kill('SIGSTOP');
+    await child.order({ kind: 'start', authority, from, to, port, policies, digest });
+    if (from === healthy) child.suspend();
     children.push(child);
   }
 }
@@ -279,24 +276,9 @@ async function setMode(client: ApiClient, index: number, mode: PolicyMode): Prom
 }
 
 /** Orders the agents that answer. Returns the sum of their counts. */
-export async function orderAll(children: readonly ChildProcess[], what: AgentsOrder): Promise<number> {
-  const counts = await Promise.all(children.slice(0, PROCESSES).map((child) => order(child, what)));
+export async function orderAll(children: readonly AgentsProcess[], what: AgentsOrder): Promise<number> {
+  const counts = await Promise.all(children.slice(0, PROCESSES).map((child) => child.order(what)));
   return counts.reduce((sum, count) => sum + count);
-}
-
-let lastOrderId = 0;
-
-/** Several orders can be open at a time. */
-export async function order(child: ChildProcess, what: AgentsOrder): Promise<number> {
-  const id = ++lastOrderId;
-  const answers = on(child, 'message', { close: ['exit'] }) as AsyncIterable<[AgentsAnswer]>;
-  child.send({ id, order: what });
-  for await (const [answer] of answers) {
-    if (answer.id !== id) continue;
-    if ('error' in answer) throw new Error(`agents, ${what.kind}: ${answer.error}`);
-    return answer.count;
-  }
-  throw new Error(`agents, ${what.kind}: their process has ended`);
 }
 
 export async function eachAtOnce(count: number, work: (index: number) => Promise<void>): Promise<void> {

@@ -1,4 +1,3 @@
-import { type ChildProcess } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
@@ -10,13 +9,13 @@ import { releasedController } from '../harness/released/released-programs.ts';
 import { markForPromotion, propose } from '../harness/controller/proposals.ts';
 import { printProgress } from '../../tools/host/progress.ts';
 import { eventually } from '../harness/runner/eventually.ts';
+import type { AgentsProcess } from './agents-process.ts';
 import { boundPodOf } from './controller-agents.ts';
 import {
   BUDGET_MS,
   idle,
   measureModeChange,
   NAMESPACE,
-  order,
   policyName,
   seconds,
   type Seen,
@@ -76,7 +75,7 @@ export async function benchController(report: (measured: Measured) => void): Pro
 }
 
 async function violationDelay(
-  children: readonly ChildProcess[],
+  children: readonly AgentsProcess[],
   policies: { get(key: string): Seen | undefined },
 ): Promise<number> {
   const [child] = children;
@@ -87,7 +86,7 @@ async function violationDelay(
     // Not in step with the interval.
     await sleep(Math.random() * 1_000);
     const start = performance.now();
-    await order(child, { kind: 'violate', index, path });
+    await child.order({ kind: 'violate', index, path });
     const key = `${NAMESPACE}/${policyName(boundPodOf(index).policy)}`;
     await polled(() => policies.get(key)?.paths.has(path) === true);
     delays.push(performance.now() - start);
