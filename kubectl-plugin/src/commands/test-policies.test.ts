@@ -155,11 +155,6 @@ describe('test with symbolic links', () => {
       { 'sub/linked.yaml': '../../shared/failing.yaml' },
       'FAIL [^\n]*/bin/sh',
     ],
-    [
-      'a missing file',
-      { 'lost.yaml': 'absent.yaml', lost: 'absent' },
-      'lost.yaml" cannot be read.*1 passed, 1 failed.',
-    ],
     ['a directory that contains the link', { 'sub/up': '..', more: '../shared' }, '1 passed, 1 failed.'],
   ])('follows a link to %s', async (_, links, expected) => {
     const place = await mkdtemp(join(directory, 'links-'));
@@ -174,5 +169,61 @@ describe('test with symbolic links', () => {
     const { code, stdout } = await createFakeCluster().run(`test ${place}/tests`);
     expect(stdout).toMatch(new RegExp(expected, 's'));
     expect(code).toBe(3);
+  });
+
+  async function runWith(files: Readonly<Record<string, object>>, links: Readonly<Record<string, string>>) {
+    const place = await mkdtemp(join(directory, 'links-'));
+    const texts = Object.entries(files).map(([name, data]) => [name, JSON.stringify(data)] as const);
+    await writeFiles(place, Object.fromEntries(texts));
+    for (const [link, target] of Object.entries(links)) await symlink(target, join(place, link));
+    return await createFakeCluster().run(`test ${place}`);
+  }
+  const GOOD = { 'policy.yaml': policy, 'good.yaml': policyTest('good') };
+
+  it('runs each test of a mounted ConfigMap once', async () => {
+    const dated = '..2026_01_01_00_00_10.42';
+    const { code, stdout, stderr } = await runWith(
+      {
+        'outside.yaml': policy,
+        [`mount/${dated}/policy.yaml`]: policy,
+        [`mount/${dated}/one.yaml`]: policyTest('one'),
+        [`mount/${dated}/two.yaml`]: policyTest('two', { policy: '../outside.yaml' }),
+        [`mount/${dated}/sub/three.yaml`]: policyTest('three', { policy: '../policy.yaml' }),
+      },
+      {
+        'mount/..data': dated,
+        'mount/policy.yaml': '..data/policy.yaml',
+        'mount/one.yaml': '..data/one.yaml',
+        'mount/two.yaml': '..data/two.yaml',
+        'mount/sub': '..data/sub',
+      },
+    );
+    expect(stdout).toContain('3 passed, 0 failed.');
+    expect(stdout).toContain('/mount/one.yaml)');
+    expect([code, stderr]).toEqual([0, '']);
+  });
+
+  it('runs a test once if a link leads to the same test and the same policy', async () => {
+    const { stdout } = await runWith(GOOD, { 'alias.yaml': 'good.yaml' });
+    expect(stdout).toContain('1 passed, 0 failed.');
+  });
+
+  it('runs a linked test again if another policy is beside the link', async () => {
+    const spec = { mode: 'protect', rulesByContainer: { app: { executables: { allowed: ['/other'] } } } };
+    const files = { ...GOOD, 'strict/policy.yaml': { ...policy, spec } };
+    const { stdout } = await runWith(files, { 'strict/good.yaml': '../good.yaml' });
+    expect(stdout).toContain('1 passed, 1 failed.');
+  });
+
+  it.each([
+    ['.#good.yaml', 'user@host.1234:1700000000', 'no such file or directory'],
+    ['more', 'absent', 'no such file or directory'],
+    ['loop.yaml', 'loop.yaml', 'its symbolic links form a loop'],
+  ])('warns of the broken link %s, and passes', async (link, target, reason) => {
+    const { code, stdout, stderr } = await runWith(GOOD, { [link]: target });
+    expect(stderr).toMatch(/^warning: skipped a symbolic link[^\n]*\n$/);
+    expect(stderr).toContain(`/${link}" cannot be read: ${reason}`);
+    expect(stdout).toContain('1 passed, 0 failed.');
+    expect(code).toBe(0);
   });
 });

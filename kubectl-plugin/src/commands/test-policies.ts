@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { type Dirent, existsSync, type Stats } from 'node:fs';
 import { readdir, realpath, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import {
@@ -29,7 +29,7 @@ import { readInput, unreadable, quoteFile } from '../base/input-file.ts';
 import { textOf, unchecked } from '../base/kube-types.ts';
 import { parseManifest, readManifests } from '../base/manifest-files.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
-import { printLine, type Terminal } from '../base/terminal.ts';
+import { printLine, type Terminal, writeNote } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { policiesFromFile, isClusterPolicy, isMeantAsPolicy } from '../cluster/policy-file.ts';
 import { junitReport, type TestSuite } from '../output/junit.ts';
@@ -60,7 +60,7 @@ export const testPolicies: RunCommand = async ({ terminal, now }, [operand = '']
   if (format !== 'text' && format !== 'junit') {
     throw new UsageError(`invalid output ${quote(format)}, expected "text" or "junit"`);
   }
-  const files = await yamlFiles(operand);
+  const files = await yamlFiles(operand, terminal);
   const suites: TestSuite[] = [];
   const noted = new Set<string>();
   const noteOnce = (line: Line): void => {
@@ -68,7 +68,8 @@ export const testPolicies: RunCommand = async ({ terminal, now }, [operand = '']
     noted.add(toPlainText(line));
   };
   const output = { note: noteOnce, screen: terminal.screen };
-  for (const file of files) suites.push(...(await suitesOf(file, output, now().getTime())));
+  const started = new Set<string>();
+  for (const file of files) suites.push(...(await suitesOf(file, output, now().getTime(), started)));
   if (suites.length === 0) {
     throw new PluginError(
       `no policy tests found in ${quote(operand)} (${counted(files.length, 'YAML file')})`,
@@ -89,10 +90,10 @@ export const testPolicies: RunCommand = async ({ terminal, now }, [operand = '']
 };
 
 /** Returns the sorted paths of the YAML files below a directory. If `path` is a file, returns only that path. */
-async function yamlFiles(path: string): Promise<readonly string[]> {
+async function yamlFiles(path: string, output: Output): Promise<readonly string[]> {
   try {
     if (!(await stat(path)).isDirectory()) return [path];
-    const files = await findYamlFilesBelow(path);
+    const files = await findYamlFilesBelow(path, output);
     if (files.length <= MAX_FILES) return files.toSorted();
   } catch (cause) {
     throw unreadable((cause as NodeJS.ErrnoException).path ?? path, cause);
@@ -101,18 +102,17 @@ async function yamlFiles(path: string): Promise<readonly string[]> {
 }
 
 /** Searches a directory recursively, and follows symbolic links. Each directory is read once, so links may form a loop. */
-async function findYamlFilesBelow(root: string): Promise<string[]> {
+async function findYamlFilesBelow(root: string, output: Output): Promise<string[]> {
   const files: string[] = [];
   const directories = new Map([[await realpath(root), root]]);
   for (const directory of directories.values()) {
-    for (const entry of await readdir(directory, { withFileTypes: true })) {
+    for (const entry of await listEntries(directory)) {
       const path = join(directory, entry.name);
-      const target = entry.isSymbolicLink() ? await stat(path).catch(() => undefined) : entry;
+      const target = entry.isSymbolicLink() ? await statLinkTarget(path, output) : entry;
       if (target?.isDirectory() === true) {
         const real = await realpath(path);
         if (!directories.has(real)) directories.set(real, entry.isSymbolicLink() ? real : path);
-      } else if (YAML.test(entry.name) && (target === undefined || target.isFile())) {
-        // A broken link is listed too. It may have led to a test, so it must be reported as unreadable.
+      } else if (YAML.test(entry.name) && target?.isFile() === true) {
         files.push(path);
       }
     }
@@ -120,8 +120,40 @@ async function findYamlFilesBelow(root: string): Promise<string[]> {
   return files;
 }
 
-/** Runs the tests of a file. Documents of other kinds are ignored. */
-async function suitesOf(file: string, output: Output, nowMs: number): Promise<readonly TestSuite[]> {
+/**
+ * Lists a directory. In a mounted ConfigMap or Secret, it leaves out `..data` and the dated directory to which that link
+ * leads, because Kubernetes also links each of their files under the file's own name.
+ */
+async function listEntries(directory: string): Promise<readonly Dirent[]> {
+  const entries = await readdir(directory, { withFileTypes: true });
+  const isVolume = entries.some((entry) => entry.name === '..data' && entry.isSymbolicLink());
+  return isVolume ? entries.filter(({ name }) => !name.startsWith('..')) : entries;
+}
+
+/** Follows a symbolic link. A broken link gets only a warning, because editors use such links as lock files. */
+async function statLinkTarget(link: string, output: Output): Promise<Stats | undefined> {
+  try {
+    return await stat(link);
+  } catch (cause) {
+    const { message } = unreadable(link, cause);
+    writeNote(output, {
+      warning: `skipped a symbolic link, because ${message}. If the link should lead to tests, repair it.`,
+    });
+    return undefined;
+  }
+}
+
+/**
+ * Runs the tests of a file. Documents of other kinds are ignored.
+ * @param started identifies the tests that have run, each with its policy file. A link to such a test is skipped, unless
+ *   the test finds another policy file from the link's directory.
+ */
+async function suitesOf(
+  file: string,
+  output: Output,
+  nowMs: number,
+  started: Set<string>,
+): Promise<readonly TestSuite[]> {
   const shown = relative(process.cwd(), file);
   let documents: readonly ResourceDocument[];
   try {
@@ -130,18 +162,22 @@ async function suitesOf(file: string, output: Output, nowMs: number): Promise<re
     return [{ name: shown, file: shown, cases: [notRun(error)] }];
   }
   const suites: TestSuite[] = [];
-  for (const document of documents) {
-    const { apiVersion, kind, metadata } = unchecked<KubeObject>(document.data);
+  for (const [index, document] of documents.entries()) {
+    const { apiVersion, kind, metadata, policy } = unchecked<KubeObject>(document.data);
     const [group] = textOf(apiVersion).split('/');
     const isTest = textOf(kind).toLowerCase() === POLICY_TEST_KIND.toLowerCase();
     // Skip documents that are not a PolicyTest. A document in Runtime Enforcer's API group with an unknown kind is
     // probably a misspelt PolicyTest. Keep that document, so that its validation reports the mistake.
     if (group === GROUP ? OTHER_KINDS.includes(textOf(kind)) : group !== '' || !isTest) continue;
+    const policyFile = await findPolicyFile(file, textOf(policy));
+    const key = JSON.stringify([await resolveLinks(file), index, await resolveLinks(policyFile)]);
+    if (started.has(key)) continue;
+    started.add(key);
     const name = textOf(metadata?.name) || shown;
     output.screen?.keepWhole(document.data);
     const run = async () => {
       const test = parseManifest({ ...document, file: shown }, parsePolicyTest);
-      return runPolicyTest(test, await policyOfTest(file, test, output), nowMs);
+      return runPolicyTest(test, await policyOfTest(policyFile, test, output), nowMs);
     };
     const cases = await run().catch((error: unknown) => [notRun(error)]);
     suites.push({ name, file: shown, cases });
@@ -177,8 +213,7 @@ function notRun(error: unknown): PolicyTestCase {
  * Loads the policy that a test refers to. If the policy file has both WorkloadPolicies and cluster policies, a cluster
  * policy is chosen only if the test's `policyName` matches it and matches no WorkloadPolicy.
  */
-async function policyOfTest(file: string, test: PolicyTest, output: Output): Promise<TestedPolicy> {
-  const path = await findPolicyFile(file, test.policy);
+async function policyOfTest(path: string, test: PolicyTest, output: Output): Promise<TestedPolicy> {
   const manifests = (await readManifests([path])).filter(isMeantAsPolicy);
   const named = manifests.filter(({ name }) => name === test.policyName);
   const candidates = named.length > 0 ? named : manifests;
@@ -204,8 +239,12 @@ async function policyOfTest(file: string, test: PolicyTest, output: Output): Pro
 async function findPolicyFile(testFile: string, policy: string): Promise<string> {
   const named = resolve(dirname(testFile), policy);
   if (existsSync(named)) return named;
-  const ofTarget = resolve(dirname(await realpath(testFile).catch(() => testFile)), policy);
+  const ofTarget = resolve(dirname(await resolveLinks(testFile)), policy);
   return existsSync(ofTarget) ? ofTarget : named;
+}
+
+async function resolveLinks(path: string): Promise<string> {
+  return await realpath(path).catch(() => path);
 }
 
 function choosePolicy<Policy extends { readonly metadata: { readonly name: string } }>(
