@@ -1,15 +1,22 @@
 import { observationsOfRules } from '@runtime-enforcer/api/learning/learned-paths';
 import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { followLink } from '@runtime-enforcer/api/policy/links';
+import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
+import { type Settings, splitSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { parseExecutableArgument, parsePatternArgument } from '../../base/executable-argument.ts';
+import type { Sentence } from '../../base/line.ts';
 import { PluginError } from '../../base/plugin-error.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { objectAt, proposalOf, PROPOSALS, withReadStatus } from '../../cluster/objects.ts';
 import { findUnused } from '../../cluster/proposal-workload.ts';
 import { counted } from '../../output/named.ts';
+import { shellWord } from '../../output/shell-word.ts';
 import { changeWarnings, type EditedObject, editProposal, toRemoval } from '../../rules/rule-edits.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
@@ -49,11 +56,57 @@ export async function planProposalEdit(
     return editProposal(object, [{ verb: 'deny', container, settings: { allowed: matched } }, change]);
   }
 
-  const { changed, rules } = edit(await get());
-  const notes = toWarnings(changeWarnings(change, rules));
+  const current = await get();
+  const { changed, rules } = edit(current);
+  const unlisted = verb === 'deny' ? describeUnlisted(proposalOf(current), container, entries, rules) : [];
+  const notes = toWarnings([...changeWarnings(change, rules), ...unlisted]);
   if (changed.size === 0) return { notes, steps: [saying(`${title} is unchanged.`)] };
   const write = async () => await update((latest) => edit(latest).object);
   return { notes, steps: [{ write, ...reporting('Updated', 'update', `executables for ${title}`) }] };
+}
+
+/**
+ * Returns a warning for each path or pattern that `proposal deny` cannot remove, because the container does not list it.
+ * @param after the rules of the proposal once the other entries have been removed
+ */
+function describeUnlisted(
+  { metadata, spec }: WorkloadPolicyProposal,
+  container: string,
+  entries: Settings,
+  after: RulesByContainer,
+): Sentence[] {
+  const { rest } = splitSettings(entries, spec.rulesByContainer.get(container)?.executables);
+  const remaining = after.get(container)?.executables.allowed ?? [];
+  const command = (...words: readonly string[]) =>
+    `${pluginPrefix()} proposal ${words.map(shellWord).join(' ')} -n ${metadata.namespace}`;
+  const deny = (paths: readonly ExecutablePath[]) => command('deny', metadata.name, container, ...paths);
+  const review = command('review', metadata.name);
+  const cause = `was not removed, because the proposal does not list it for container ${container}.`;
+
+  const warnings: Sentence[] = [];
+  for (const path of rest.allowed ?? []) {
+    // If a pattern or another rule allows the path, `changeWarnings` already says what to do.
+    if ([...changeWarnings(toRemoval(container, path), after)].length > 0) continue;
+    const text = `${path} ${cause} A proposal lists each program with all symbolic links resolved.`;
+    const target = followLink(path, []).possible.find((each) => remaining.includes(each));
+    if (target === undefined) warnings.push({ text: `${text} To see the listed programs:`, command: review });
+    else
+      warnings.push({
+        text: `${text} It lists ${target}, to which ${path} leads in some images. To remove that program:`,
+        command: deny([target]),
+      });
+  }
+  for (const pattern of rest.allowedPatterns ?? []) {
+    const text = `the pattern ${pattern} ${cause}`;
+    const matched = remaining.filter((path) => findPattern([pattern], lookedUpInVolume(path).path));
+    if (matched.length === 0) warnings.push({ text: `${text} To see the listed programs:`, command: review });
+    else
+      warnings.push({
+        text: `${text} To remove the listed paths that match the pattern:`,
+        command: deny(matched),
+      });
+  }
+  return warnings;
 }
 
 /**

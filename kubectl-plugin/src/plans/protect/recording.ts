@@ -1,12 +1,19 @@
 // Turns the recording of violations' arguments on or off for a whole cluster policy. It also builds the warning that
-// arguments are still being recorded when a policy switches to protect mode.
+// arguments are still being recorded when a policy switches to protect mode, or after the user has turned recording off.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import {
+  describeScope,
+  type ExceptionScope,
+  hasEnded,
+} from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { isEnabled, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { fromExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeEnd } from '../../base/duration.ts';
@@ -25,6 +32,7 @@ import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { namespacedExceptions } from '../../rules/policy-exceptions.ts';
 import { clusterRecordingCommand, remedyCommand } from '../../views/advice/violation-remedies.ts';
 import { type Plan, reporting } from '../plan.ts';
+import { type ChangedPolicy, mayOverlap } from '../rules/exception-notes.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 
 /**
@@ -37,7 +45,7 @@ export async function planClusterRecording(
   value: 'Record' | 'Omit',
 ): Promise<Plan> {
   const target = objectAt(connection, CLUSTER_POLICIES, name);
-  await target.get();
+  const current = await target.get();
   const change: Change = (object) => {
     const { violationArguments = 'Omit', ...others } = clusterPolicyOf(object).spec.executables;
     const executables = value === 'Omit' ? others : { ...others, violationArguments: value };
@@ -48,6 +56,8 @@ export async function planClusterRecording(
   const warning = `the policy will record the arguments of all violations in all of its namespaces. Note that ${RECORDING_COST}. The recording does not end by itself. After a week, end the recording with:`;
   return {
     notes: value === 'Record' ? [{ warning, command: clusterRecordingCommand(name, 'Omit') }] : [],
+    closingNotes:
+      value === 'Omit' ? warnAfterClusterOmit(clusterPolicyOf(change(current) ?? current), [{}]) : [],
     steps: [{ write, ...report }, awaitClusterPolicy(target, change)],
   };
 }
@@ -58,31 +68,99 @@ export async function planClusterRecording(
  */
 export function warnOfRecordings(policies: readonly (WorkloadPolicy | ClusterWorkloadPolicy)[]): Warning[] {
   const ends = policies.flatMap((each) => (isNamespaced(each) ? listEnds(each) : listEndsInCluster(each)));
+  return toWarning(ends);
+}
+
+/**
+ * Warns of what still records arguments after `violationArguments=Omit` was set for `scopes` in all namespaces of a
+ * cluster policy: the exceptions that take precedence over that setting, and the trial.
+ */
+export function warnAfterClusterOmit(
+  policy: ClusterWorkloadPolicy,
+  scopes: readonly ExceptionScope[],
+): Warning[] {
+  const ends: Paragraph[] = [];
+  for (const exception of policy.spec.exceptions.filter(isRecording)) {
+    const copy = toNamedCopy(policy, exception);
+    if (recordsIn(copy, exception, scopes)) ends.push(toWithdrawal(copy, exception));
+  }
+  const { trial } = policy.spec;
+  if (trial !== undefined && [trial, ...(trial.exceptions ?? [])].some(isRecording))
+    ends.push({
+      text: `To end the recording in the trial, remove violationArguments from spec.trial of the cluster policy ${policy.metadata.name}.`,
+    });
+  return toWarning(ends);
+}
+
+/** Works like {@link warnAfterClusterOmit}, for a change in one namespace. */
+export function warnAfterOmit(
+  { policy, exceptions }: ChangedPolicy,
+  scopes: readonly ExceptionScope[],
+): Warning[] {
+  // In the copy of a cluster policy, the rules of single containers come from `exceptions`.
+  const containers = managerOf(policy) === undefined ? [...policy.spec.rulesByContainer] : [];
+  return toWarning([
+    ...containers
+      .filter(([container, rules]) => isRecording(rules) && recordsIn(policy, { container }, scopes))
+      .map(([container]) => toContainerEnd(policy, container)),
+    ...exceptions
+      .filter((each) => isRecording(each) && recordsIn(policy, each, scopes))
+      .map((each) => toWithdrawal(policy, each)),
+  ]);
+}
+
+/** Whether the policy records arguments in a container that both `recording` and one of `scopes` select. */
+function recordsIn(
+  { spec }: WorkloadPolicy,
+  recording: ExceptionScope,
+  scopes: readonly ExceptionScope[],
+): boolean {
+  for (const scope of scopes.filter((each) => mayOverlap(recording, each))) {
+    const { container: named, workload, image } = { ...recording, ...scope };
+    for (const container of named === undefined ? writtenRules(spec).keys() : [named]) {
+      const subject = { container, image, workload: workload && fromExceptedWorkload(workload) };
+      if (isEnabled(resolveRules(spec, subject, clusterNowMs()).executables, 'violationArguments'))
+        return true;
+    }
+  }
+  return false;
+}
+
+function toWarning(ends: readonly Paragraph[]): Warning[] {
   const warning = `the arguments of violations are still being recorded (${RECORDING_COST}):`;
   return ends.length === 0 ? [] : [{ warning, details: formatParagraphs(ends).map(indentLine) }];
 }
 
 function listEndsInCluster(policy: ClusterWorkloadPolicy): Paragraph[] {
   const { name } = policy.metadata;
-  const ends = policy.spec.exceptions.filter(isRecording).map((exception) => {
-    const { metadata, spec } = toPolicyCopy(policy, exception.namespace ?? '');
-    // Prefix the name with `cwp/` in the printed command, because the namespace may have a policy of the same name.
-    return toWithdrawal({ metadata: { ...metadata, name: `cwp/${name}` }, spec }, exception);
-  });
+  const ends = policy.spec.exceptions
+    .filter(isRecording)
+    .map((exception) => toWithdrawal(toNamedCopy(policy, exception), exception));
   const text = 'To end the recording in the whole cluster:';
   if (isRecording(policy.spec)) ends.unshift({ text, commands: [clusterRecordingCommand(name, 'Omit')] });
   return ends;
 }
 
+/** Returns the copy of a cluster policy to which an exception applies, under the name for printed commands. */
+function toNamedCopy(policy: ClusterWorkloadPolicy, exception: PolicyException): WorkloadPolicy {
+  const { metadata, spec } = toPolicyCopy(policy, exception.namespace ?? '');
+  // Prefix the name with `cwp/`, because the namespace may have a policy of the same name.
+  return { metadata: { ...metadata, name: `cwp/${policy.metadata.name}` }, spec };
+}
+
 function listEnds(policy: WorkloadPolicy): Paragraph[] {
   const ends = [...writtenRules(policy.spec)]
     .filter(([, rules]) => isRecording(rules))
-    .map(([container]) => ({
-      text: `To end the recording in ${container === OTHER_CONTAINERS ? 'the default rules' : `container ${container}`} of policy ${policy.metadata.name}:`,
-      commands: [remedyCommand(policy, container, { violationArguments: 'Omit' })],
-    }));
+    .map(([container]) => toContainerEnd(policy, container));
   const exceptions = namespacedExceptions(policy).filter(isRecording);
   return [...ends, ...exceptions.map((each) => toWithdrawal(policy, each))];
+}
+
+function toContainerEnd(policy: WorkloadPolicy, container: string): Paragraph {
+  return {
+    text: `To end the recording in ${container === OTHER_CONTAINERS ? 'the default rules' : `container ${container}`} of policy ${policy.metadata.name}:`,
+    commands: [remedyCommand(policy, container, { violationArguments: 'Omit' })],
+  };
 }
 
 function isRecording(rules: { readonly executables?: Settings; readonly until?: string }): boolean {

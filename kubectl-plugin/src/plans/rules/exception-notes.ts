@@ -162,6 +162,6 @@ export function findOtherExceptions(
 }
 
 /** Returns whether two exceptions can cover the same container, as one for an image and one for a workload can. */
-function mayOverlap(one: PolicyException, other: PolicyException): boolean {
+export function mayOverlap(one: PolicyException, other: PolicyException): boolean {
   return containsScope(one, { ...one, ...other }) && containsScope(other, { ...other, ...one });
 }

@@ -27,6 +27,7 @@ import { describeUnknownDenials, previewDenials } from '../protect/protection-pr
 import { clusterScope } from '../protect/namespace-policy.ts';
 import { warnOfRecordings } from '../protect/recording.ts';
 import { previewRefusalsOf } from '../protect/refusal-preview.ts';
+import { warnOfRemainingMonitor } from './remaining-monitor.ts';
 import { readRuleSource, toChangedPolicy } from './rule-source.ts';
 import { awaitPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
@@ -88,9 +89,12 @@ export async function planScopeMode(
   const subject = `the exception of ${handle.title} that keeps ${describeScope(scope)} in monitor mode`;
   const wait = awaitEdit({ policy: target, source: handle, change, scopes: [scope] });
   const edited = change(source.object);
+  const after = toChangedPolicy(source, edited ?? source.object, 'namespace');
+  const closingNotes =
+    mode === 'protect' ? await warnOfRemainingMonitor(connection.client, source, after, scope) : [];
   if (edited === undefined) {
     const state = mode === 'monitor' ? 'exists' : 'does not exist';
-    return { steps: [saying(`Nothing to change: ${subject} ${state}.`), wait] };
+    return { steps: [saying(`Nothing to change: ${subject} ${state}.`), wait], closingNotes };
   }
   const write = async () => await handle.update(change);
   if (mode === 'monitor') {
@@ -99,12 +103,11 @@ export async function planScopeMode(
     );
     return { steps: [{ write, ...reporting('Added', 'add', subject) }, effect, wait] };
   }
-  const after = toChangedPolicy(source, edited, 'namespace').policy;
   const notes = [
     ...warnOfRecordings([anyPolicyOf(edited)]),
-    ...(await previewProtection(connection, policy, after)),
+    ...(await previewProtection(connection, policy, after.policy)),
   ];
-  return { notes, steps: [{ write, ...reporting('Withdrew', 'withdraw', subject) }, wait] };
+  return { notes, steps: [{ write, ...reporting('Withdrew', 'withdraw', subject) }, wait], closingNotes };
 }
 
 /**

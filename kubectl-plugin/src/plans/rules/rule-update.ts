@@ -53,6 +53,7 @@ import {
 import { awaitEdit } from '../exception-waits.ts';
 import { describeLost, findLost, findLostCopies, findEvidence } from './lost-violations.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
+import { warnAfterClusterOmit, warnAfterOmit } from '../protect/recording.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
@@ -163,7 +164,7 @@ export async function planRuleUpdate(
     update.withdraws === true ? undefined : request.review,
   );
   const ofRequest = withdrawn.length > 0 ? [] : (request.notes ?? []);
-  const notes = [...ofRequest, ...toWarnings(warnings)];
+  const notes = [...ofRequest, ...toWarnings(warnings), ...warnOfRemainingRecordings(source, effect)];
   const closingNotes = withdrawn.length > 0 ? [] : request.closingNotes;
   const wait = awaitEffect(source, stored, effect);
   if (edited === undefined)
@@ -239,6 +240,19 @@ function reviewEffect(
     ...describeRemaining(after, edit),
   ];
   return { warnings, withdrawn: describeWithdrawn(before.exceptions, edit.withdrawals) };
+}
+
+/** Warns if the update sets `violationArguments=Omit`, but another part of the policy still records arguments. */
+function warnOfRemainingRecordings(source: RuleSource, { edit, edited, reach }: RuleEffect): Note[] {
+  const omitting = edit.written.filter(
+    ({ verb, settings }) => verb === 'allow' && settings.violationArguments === 'Omit',
+  );
+  if (omitting.length === 0) return [];
+  const scopes = toExceptions(omitting, {});
+  const result = edited ?? source.object;
+  if (reach === 'all' && source.part === 'enforced' && result.metadata.namespace === undefined)
+    return warnAfterClusterOmit(clusterPolicyOf(result), scopes);
+  return warnAfterOmit(toChangedPolicy(source, result, reach), scopes);
 }
 
 function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: RuleEffect): Wait {

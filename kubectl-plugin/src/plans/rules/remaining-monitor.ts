@@ -1,0 +1,146 @@
+// `policy protect --workload` and `policy protect --image` only remove one exception. This file builds the warning that
+// something else still keeps the containers in monitor mode, such as the mode of the whole policy.
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
+import { resolveRules, type RuleSubject } from '@runtime-enforcer/api/policy/effective-rules';
+import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import {
+  describeScope,
+  type ExceptionScope,
+  exceptionsFor,
+} from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { fromExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { describeEnd } from '../../base/duration.ts';
+import { indentLine } from '../../base/line.ts';
+import { pluginPrefix } from '../../base/programs.ts';
+import type { Warning } from '../../base/terminal.ts';
+import { anyPolicyOf } from '../../cluster/objects.ts';
+import { formatParagraphs, joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
+import { shellWord } from '../../output/shell-word.ts';
+import { workloadOperand } from '../../rules/policy-exceptions.ts';
+import { monitorCommand } from '../../views/advice/release-steps.ts';
+import { policyOperand } from '../../views/advice/violation-remedies.ts';
+import { fetchCheckedContainers, findCovered } from '../../views/exceptions/exception-coverage.ts';
+import { clusterScope } from '../protect/namespace-policy.ts';
+import type { ChangedPolicy } from './exception-notes.ts';
+import type { RuleSource } from './rule-source.ts';
+
+const WHOLE_POLICY =
+  'The whole policy is in monitor mode. To protect only the selected containers, add an exception with "mode: protect" to spec.exceptions. To switch all workloads of the policy to protect mode:';
+
+/** Warns if a container that `scope` selects is still in monitor mode in `after`, and says how to end each cause. */
+export async function warnOfRemainingMonitor(
+  client: ApiClient,
+  source: RuleSource,
+  after: ChangedPolicy,
+  scope: ExceptionScope,
+): Promise<Warning[]> {
+  const causes: Paragraph[] = [];
+  const monitored = new Set<string>();
+  for (const subject of await listSubjects(client, source, scope)) {
+    const { isRestricted, mode } = resolveRules(after.policy.spec, subject, clusterNowMs());
+    if (!isRestricted || mode === 'protect') continue;
+    monitored.add(subject.container);
+    causes.push(...listCauses(source, after, subject));
+  }
+  if (monitored.size === 0) return [];
+  const which = monitored.has(OTHER_CONTAINERS)
+    ? 'the selected containers'
+    : [...monitored].map((name) => `container ${name}`).join(' and ');
+  const warning = `the policy still only reports the violations of ${which}, and denies no program there:`;
+  return [{ warning, details: formatParagraphs(joinEqualParagraphs(causes)).map(indentLine) }];
+}
+
+/** Returns the containers that `scope` selects. If no pod is found, returns those for which the policy has rules. */
+async function listSubjects(
+  client: ApiClient,
+  { policy, holder }: RuleSource,
+  scope: ExceptionScope,
+): Promise<readonly RuleSubject[]> {
+  const containers = await fetchCheckedContainers(client, policy.metadata.namespace);
+  const covered = containers === undefined ? [] : findCovered(containers, holder, scope);
+  if (covered.length > 0) return covered;
+  const workload = scope.workload && fromExceptedWorkload(scope.workload);
+  const names = scope.container === undefined ? [...writtenRules(policy.spec).keys()] : [scope.container];
+  return names.map((container) => ({ container, workload, image: scope.image }));
+}
+
+/** Describes everything that keeps one container in monitor mode, beginning with the cause that takes precedence. */
+function listCauses(source: RuleSource, after: ChangedPolicy, subject: RuleSubject): Paragraph[] {
+  const { policy, exceptions } = after;
+  const isOfCluster = source.holder.kind === 'ClusterWorkloadPolicy';
+  const applied = exceptionsFor({ ...policy.spec, exceptions }, { ...subject, nowMs: clusterNowMs() });
+  const ordered = isOfCluster ? applied.toSorted((one, other) => rankOf(one) - rankOf(other)) : applied;
+  const causes: Paragraph[] = [];
+  for (const exception of ordered.toReversed()) {
+    if (exception.mode === 'protect') return causes;
+    if (exception.mode === 'monitor') causes.push(describeException(source, exception));
+  }
+  if (isOfCluster) return [...causes, ...describeClusterMode(source)];
+  const { container } = subject;
+  const ownMode = rulesOf(policy.spec, container)?.mode;
+  if (ownMode === undefined && policy.spec.mode === 'monitor')
+    causes.push({ text: WHOLE_POLICY, commands: [protectCommand(policy, {})] });
+  if (ownMode === 'monitor' && policy.spec.rulesByContainer.has(container))
+    causes.push({
+      text: `The rules of container ${container} set monitor mode. To switch that container to protect mode in all workloads of the policy:`,
+      commands: [protectCommand(policy, { container })],
+    });
+  else if (ownMode === 'monitor')
+    causes.push({
+      text: `The default rules set monitor mode. To end that, set spec.defaultRules.mode to protect in ${source.handle.title}.`,
+    });
+  return causes;
+}
+
+/** Orders the exceptions of a cluster policy as `toPolicyCopy` applies them. A higher rank takes precedence. */
+function rankOf({ workload, image, until, container }: PolicyException): number {
+  if ((workload ?? image ?? until) !== undefined) return 2;
+  return container === undefined ? 0 : 1;
+}
+
+function describeClusterMode({ object, holder }: RuleSource): Paragraph[] {
+  if (anyPolicyOf(object).spec.mode === 'protect') return [];
+  // The user may read only the copy, which does not show whether its mode comes from an exception for the namespace.
+  if (object.metadata.namespace !== undefined)
+    return [
+      {
+        text: 'The cluster policy is in monitor mode in this namespace. Ask an administrator to change that.',
+      },
+    ];
+  const command = `${pluginPrefix()} protect ${clusterScope(holder.policy)} --mode protect`;
+  return [{ text: WHOLE_POLICY, commands: [command] }];
+}
+
+function describeException({ policy, handle }: RuleSource, exception: PolicyException): Paragraph {
+  const { until } = exception;
+  const end = until === undefined ? '' : `, until ${describeEnd(until, clusterNowMs())}`;
+  const text = `An exception keeps ${describeScope(exception)} in monitor mode${end}. To end that`;
+  const command = findEndingCommand(policy, exception);
+  if (command === undefined) return { text: `${text}, remove its field mode in ${handle.title}.` };
+  return { text: `${text}:`, commands: [command] };
+}
+
+/** Returns the command that ends the monitor mode of an exception, or undefined if the user has to edit the policy. */
+function findEndingCommand(policy: WorkloadPolicy, exception: PolicyException): string | undefined {
+  const { namespace, workload, image, container, until } = exception;
+  if (namespace === undefined) return undefined;
+  if (until === undefined)
+    return (workload ?? image) === undefined ? undefined : protectCommand(policy, exception);
+  if (!isTemporaryMonitor(exception) || (image ?? container) !== undefined) return undefined;
+  if (workload !== undefined) return monitorCommand(policyOperand(policy), namespace, workload, '0');
+  return `${pluginPrefix()} unprotect namespace ${namespace} --for 0`;
+}
+
+function protectCommand(policy: WorkloadPolicy, { workload, image, container }: ExceptionScope): string {
+  const words = [policyOperand(policy)];
+  if (workload !== undefined) words.push('--workload', workloadOperand(workload));
+  if (image !== undefined) words.push('--image', image);
+  if (container !== undefined) words.push('--container', container);
+  words.push('-n', policy.metadata.namespace);
+  return `${pluginPrefix()} policy protect ${words.map(shellWord).join(' ')}`;
+}
