@@ -155,12 +155,12 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
       name: 'deny',
       summary: 'Remove executables from a proposal',
       details:
-        'If a removed program runs again before you promote the proposal, the agents can add it to the proposal again.',
+        'Write each path as "proposal review" shows it, with all symbolic links resolved. If a removed program runs again before you promote the proposal, the agents can add it to the proposal again.',
       ...ENTRIES,
       examples: [
         [
-          'proposal deny deploy-web nginx /bin/sh',
-          'Remove the shell from the programs of the container nginx',
+          'proposal deny deploy-web nginx /usr/bin/dash',
+          'Remove the shell of a Debian image, if the container does not need it',
         ],
       ],
       load: async () => (await import('../commands/entries.ts')).createProposalCommand('deny'),

@@ -78,7 +78,7 @@ export const ROOT: CommandSpec = {
       name: 'bind',
       summary: 'Bind a workload to a policy, which replaces its pods',
       details:
-        'The command sets the label runtimeenforcer.kubewarden.io/policy in the pod template of the workload, so Kubernetes replaces the pods. The policy keeps its mode. If the new pods would lose some protection, the command warns of that. It asks for confirmation before it changes the workload.',
+        'The command sets the label runtimeenforcer.kubewarden.io/policy in the pod template of the workload, so Kubernetes replaces the pods. The policy keeps its mode. The command warns if a container would no longer be checked, would change to monitor mode, or would lose a restriction such as drift: Deny. It does not warn if the new policy only allows more programs. It asks for confirmation before it changes the workload.',
       operands: [
         { name: 'WORKLOAD', completes: 'workloads' },
         { name: 'POLICY', completes: 'policies' },
@@ -171,7 +171,7 @@ export const ROOT: CommandSpec = {
       name: 'test',
       summary: 'Run policy tests without a cluster',
       details:
-        'The command runs every PolicyTest in DIRECTORY and its subdirectories, and follows symbolic links. A PolicyTest is a YAML document that names a policy file, and lists execs that the policy should allow or deny. The exit code is 3 if a test fails.',
+        'The command runs every PolicyTest in DIRECTORY and its subdirectories, and follows symbolic links. It skips a broken link with a warning. A PolicyTest is a YAML document that names a policy file, and lists execs that the policy should allow or deny. The exit code is 3 if a test fails.',
       operands: [{ name: 'DIRECTORY', completes: 'files' }],
       options: [
         outputOption('text', 'junit'),
