@@ -25,7 +25,7 @@ function neighbour(name: string, ...repositories: readonly string[]): Run {
 }
 
 /** Scrapes once a minute, and returns the first and the last minute in which a loss is counted. */
-function play(runs: readonly Run[], firstMinute = 0): number[] {
+function play(runs: readonly Run[], { firstMinute = 0, countFrom = 0 } = {}): number[] {
   const history = new ProtectionHistory();
   const minutes: number[] = [];
   for (let minute = firstMinute; minute < 300; minute++) {
@@ -34,7 +34,7 @@ function play(runs: readonly Run[], firstMinute = 0): number[] {
       running.map((run) => ({ ...run, createdAtMs: run.from * MINUTE_MS })),
       minute * MINUTE_MS,
     );
-    if (history.countLost(minute * MINUTE_MS) > 0) minutes.push(minute);
+    if (minute >= countFrom && history.countLost(minute * MINUTE_MS) > 0) minutes.push(minute);
   }
   return [...minutes.slice(0, 1), ...minutes.slice(-1)];
 }
@@ -44,10 +44,50 @@ describe('a replacement under another name', () => {
     ['at once', green(), [100, 159]],
     ['50 minutes earlier', green({ from: 50 }), [100, 158]],
     ['50 minutes later', green({ from: 150 }), [150, 209]],
-    ['as a Job of one minute', green({ kind: 'Job', to: 101 }), [100, 109]],
     ['and is deleted again', green({ to: 120 }), [100, 119]],
   ])('counts if it appears %s', (_, successor, minutes) => {
     expect(play([blue(), successor])).toEqual(minutes);
+  });
+
+  const longRunning = ['Deployment', 'StatefulSet', 'DaemonSet', 'ReplicaSet'];
+  const kinds = [...longRunning, 'Rollout', 'CronJob', 'Job', 'Pod', 'Workflow'];
+
+  it.each<readonly [string, readonly string[]]>([
+    ...longRunning.map((kind) => [kind, [...longRunning, 'Rollout']] as const),
+    ['Job', ['Job']],
+    ['CronJob', []],
+    ['Pod', []],
+    ['Workflow', []],
+    ['Rollout', []],
+  ])('of a %s counts for the kinds %j', (ended, successors) => {
+    const counted = kinds.filter((kind) => play([blue({ kind: ended }), green({ kind })]).length > 0);
+    expect(counted).toEqual(successors);
+  });
+
+  it.each([
+    ['just after it', 100, [100, 109]],
+    ['50 minutes after it', 150, [150, 159]],
+    ['five minutes before its end', 95, [100, 104]],
+  ])('of a Job counts if a Job of one minute runs %s', (_, from, minutes) => {
+    expect(play([blue({ kind: 'Job' }), green({ kind: 'Job', from, to: from + 1 })])).toEqual(minutes);
+  });
+
+  it.each([
+    ['Deployment', 'Job'],
+    ['Job', 'Deployment'],
+  ])('of a %s counts although a protected %s with the same image ends later', (kind, otherKind) => {
+    const other = blue({ kind: otherKind, name: 'other', to: 120 });
+    expect(play([blue({ kind }), other, green({ kind })])).toEqual([100, 159]);
+  });
+
+  it.each([
+    [4, [100, 159]],
+    [5, []],
+  ])('of a workload that was unprotected for its last %i minutes counts in %j', (minutes, counted) => {
+    const from = 100 - minutes;
+    const runs = [blue({ to: from }), blue({ protection: UNPROTECTED, from }), green()];
+    // Until the minute 100, the old workload itself can count.
+    expect(play(runs, { countFrom: 100 })).toEqual(counted);
   });
 
   it('counts if it was itself protected in an earlier release', () => {
@@ -80,7 +120,7 @@ describe('a replacement under another name', () => {
   });
 
   it('does not take an old workload for a new one after a change of the leader', () => {
-    expect(play([blue(), green({ from: 0 })], 90)).toEqual([]);
+    expect(play([blue(), green({ from: 0 })], { firstMinute: 90 })).toEqual([]);
   });
 
   describe.each([
@@ -98,6 +138,56 @@ describe('a replacement under another name', () => {
       expect(play([...others, old, green({ repositories: meshed('mail') })])).toEqual([]);
       expect(play([...others, old, green({ repositories: ['proxy', 'logs'] })])).toEqual([]);
     });
+  });
+});
+
+describe('an application whose workloads share one image', () => {
+  const web = neighbour('web', 'web');
+  const hourly = [0, 60, 120, 180].map((from) =>
+    blue({ kind: 'CronJob', name: 'hourly', from, to: from + 2 }),
+  );
+  const migration = { kind: 'Job', name: 'migrate', from: 90, to: 95 };
+
+  it.each([
+    ['an unprotected CronJob runs', [...hourly, green({ kind: 'CronJob', from: 90, to: 95 })]],
+    ['an unprotected Job runs between the runs of a protected CronJob', [...hourly, green(migration)]],
+    ['an unprotected Deployment follows a protected Job', [blue(migration), green()]],
+  ])('counts nothing if %s', (_, runs) => {
+    expect(play([web, ...runs])).toEqual([]);
+  });
+});
+
+describe('the number of remembered workloads', () => {
+  it.each([
+    ['Job', 'no policy', 10, UNPROTECTED],
+    ['Workflow', 'no policy', 10, UNPROTECTED],
+    ['Job', 'a policy for some containers', 120, { isProtected: false, denyingPolicies: ['own'] }],
+    ['Job', 'a policy', 120, PROTECTED],
+    ['CronJob', 'a policy', 120, PROTECTED],
+    ['Deployment', 'no policy', 120, UNPROTECTED],
+  ])('includes a %s with %s for %i minutes after its end', (kind, _, minutes, protection) => {
+    const history = new ProtectionHistory();
+    history.record([{ ...blue({ kind, protection }), createdAtMs: 0 }], 0);
+    history.record([], minutes * MINUTE_MS - 1);
+    expect(history.size).toBe(1);
+    history.record([], minutes * MINUTE_MS);
+    expect(history.size).toBe(0);
+  });
+
+  it('stops growing after ten minutes with 500 new unprotected Jobs a minute', () => {
+    const history = new ProtectionHistory();
+    const deployments = Array.from({ length: 1_000 }, (_, index) => blue({ name: `web-${index}` }));
+    for (let minute = 0; minute < 120; minute++) {
+      const nowMs = minute * MINUTE_MS;
+      const jobs = Array.from({ length: 500 }, (_, index) =>
+        green({ kind: 'Job', name: `${minute}-${index}` }),
+      );
+      history.record(
+        [...deployments, ...jobs].map((run) => ({ ...run, createdAtMs: nowMs })),
+        nowMs,
+      );
+    }
+    expect(history.size).toBe(1_000 + 10 * 500);
   });
 });
 

@@ -22,9 +22,16 @@ const HOUR_MS = 3_600_000;
 const AFTER_RUN_MS = 600_000;
 /**
  * How long a workload without pods is remembered. Its replacement may appear an hour later, and then counts for another
- * hour. A CronJob is remembered for over a day, so that its next run is not taken for a new workload.
+ * hour.
  */
-const REMEMBERED_FOR_MS = { cronJob: 25 * HOUR_MS, other: 2 * HOUR_MS };
+const REMEMBERED_FOR_MS = 2 * HOUR_MS;
+/** The kinds that are meant to have pods at all times. A CronJob without pods is usually just between two runs. */
+const LONG_RUNNING_KINDS: ReadonlySet<string> = new Set([
+  'Deployment',
+  'StatefulSet',
+  'DaemonSet',
+  'ReplicaSet',
+]);
 /**
  * The metrics record each policy that protects a workload, and also whether the workload as a whole has the state
  * `protected`. For the latter, this value takes the place of the policy's name.
@@ -55,6 +62,20 @@ interface RememberedWorkload {
   readonly protectedAtMs: Map<string, number>;
 }
 
+interface ReplacementRule {
+  readonly canBeReplaced: (kind: string) => boolean;
+  readonly canReplace: (kind: string) => boolean;
+}
+
+/**
+ * Which kinds of workloads can replace each other. The image alone does not show a replacement, because the Deployment,
+ * the CronJobs and the Jobs of an application usually have the same image.
+ */
+const REPLACEMENT_RULES: readonly ReplacementRule[] = [
+  { canBeReplaced: (kind) => LONG_RUNNING_KINDS.has(kind), canReplace: (kind) => !isBatchKind(kind) },
+  { canBeReplaced: (kind) => kind === 'Job', canReplace: (kind) => kind === 'Job' },
+];
+
 export function keyOf({ kind, name }: WorkloadProtection): string {
   return `${kind}/${name}`;
 }
@@ -64,16 +85,15 @@ export class ProtectionHistory {
   /** The workloads that had pods at the latest call of `record`. */
   #running = new Set<RememberedWorkload>();
 
-  get isEmpty(): boolean {
-    return this.#workloads.size === 0;
+  /** The number of remembered workloads. */
+  get size(): number {
+    return this.#workloads.size;
   }
 
   /** @param workloads all workloads of the namespace that have pods now */
   record(workloads: readonly WorkloadProtection[], nowMs: number): void {
-    for (const [key, { latest, seenAtMs }] of this.#workloads) {
-      const limitMs = REMEMBERED_FOR_MS[latest.kind === 'CronJob' ? 'cronJob' : 'other'];
-      if (nowMs - seenAtMs >= limitMs) this.#workloads.delete(key);
-    }
+    for (const [key, workload] of this.#workloads)
+      if (canBeForgotten(workload, nowMs)) this.#workloads.delete(key);
     this.#running = new Set();
     for (const workload of workloads) {
       const remembered = update(this.#workloads.get(keyOf(workload)), workload, nowMs);
@@ -85,7 +105,8 @@ export class ProtectionHistory {
   countLost(nowMs: number): number {
     const all = [...this.#workloads.values()];
     const lost = all.filter((workload) => this.#hasLostProtection(workload, nowMs));
-    return new Set([...lost, ...this.#findReplacements(all, nowMs)]).size;
+    const replacements = REPLACEMENT_RULES.flatMap((rule) => this.#findReplacements(rule, all, nowMs));
+    return new Set([...lost, ...replacements]).size;
   }
 
   #hasLostProtection(workload: RememberedWorkload, nowMs: number): boolean {
@@ -101,11 +122,16 @@ export class ProtectionHistory {
    * Returns the unprotected workloads that have replaced a protected workload under another name. Two workloads belong
    * together if they share an image that no third workload runs as a sidecar.
    */
-  #findReplacements(all: readonly RememberedWorkload[], nowMs: number): RememberedWorkload[] {
+  #findReplacements(
+    rule: ReplacementRule,
+    all: readonly RememberedWorkload[],
+    nowMs: number,
+  ): RememberedWorkload[] {
     // Only the workload that ended last is kept for each image. Comparing all pairs of workloads would block the
     // controller in a namespace with thousands of Jobs.
     const endedByImage = new Map<string, RememberedWorkload>();
     for (const workload of all) {
+      if (!rule.canBeReplaced(workload.latest.kind)) continue;
       if (this.#running.has(workload) || !wasProtectedAtEnd(workload)) continue;
       for (const image of workload.latest.repositories)
         if (workload.seenAtMs >= (endedByImage.get(image)?.seenAtMs ?? 0)) endedByImage.set(image, workload);
@@ -114,6 +140,7 @@ export class ProtectionHistory {
 
     const sidecarUsers = findSidecarUsers(all.map(({ latest }) => latest));
     return all.filter((successor) => {
+      if (!rule.canReplace(successor.latest.kind)) return false;
       if (!this.#isActiveAndUnprotected(successor, nowMs)) return false;
       return successor.latest.repositories.some((image) => {
         const ended = endedByImage.get(image);
@@ -133,9 +160,23 @@ export class ProtectionHistory {
   }
 }
 
-/** Whether the workload is a CronJob, a Job or another one-off pod, and still counts after its latest run. */
+/** Whether the kind is a CronJob, a Job or another one-off pod. */
+function isBatchKind(kind: string): boolean {
+  return kind === 'CronJob' || isPerRunKind(kind);
+}
+
+/** Whether the workload has a batch kind, and still counts after its latest run. */
 function hasRunRecently({ latest: { kind }, seenAtMs }: RememberedWorkload, nowMs: number): boolean {
-  return (kind === 'CronJob' || isPerRunKind(kind)) && nowMs - seenAtMs < AFTER_RUN_MS;
+  return isBatchKind(kind) && nowMs - seenAtMs < AFTER_RUN_MS;
+}
+
+/**
+ * A Job or another one-off pod that had no protection is forgotten as soon as it stops counting after its run. A cluster
+ * can start hundreds of them a minute, each under a new name.
+ */
+function canBeForgotten({ latest, seenAtMs, protectedAtMs }: RememberedWorkload, nowMs: number): boolean {
+  const isUnprotectedRun = isPerRunKind(latest.kind) && protectedAtMs.size === 0;
+  return nowMs - seenAtMs >= (isUnprotectedRun ? AFTER_RUN_MS : REMEMBERED_FOR_MS);
 }
 
 function update(

@@ -62,7 +62,7 @@ export function observeProtection(
       for (const namespace of new Set([...byNamespace.keys(), ...histories.keys()])) {
         const history = histories.get(namespace) ?? new ProtectionHistory();
         history.record(byNamespace.get(namespace)?.protections ?? [], nowMs);
-        if (history.isEmpty) histories.delete(namespace);
+        if (history.size === 0) histories.delete(namespace);
         else histories.set(namespace, history);
         const lost = history.countLost(nowMs);
         if (lost > 0 || byNamespace.has(namespace)) this.set({ k8s_namespace_name: namespace }, lost);
