@@ -1,3 +1,4 @@
+import { readController } from '@runtime-enforcer/api/resources/pod-workload';
 import type { MemoryPod } from '../../harness/memory-cluster/memory-workload.ts';
 import { isDeleting } from '../../harness/memory-cluster/workload-objects.ts';
 import { APPLICATIONS, SITE_NAMESPACE } from './applications.ts';
@@ -8,13 +9,14 @@ const NAMESPACES = [...new Set(APPLICATIONS.map(({ namespace }) => namespace)), 
 export interface RunningPod {
   readonly pod: MemoryPod;
   readonly namespace: string;
-  /** The name of the pod's Deployment. */
+  /** The name of the pod's workload. */
   readonly workload: string;
+  readonly kind: 'Deployment' | 'CronJob' | 'Job';
   /** The names of the pod's containers, without debug containers. */
   readonly containers: readonly string[];
 }
 
-/** Lists the running pods of the applications, their neighbour and the site. */
+/** Lists the running pods of the applications, their neighbour, and the workloads in the site's namespace. */
 export function listRunningPods({ cluster }: World, namespaces = NAMESPACES): RunningPod[] {
   return namespaces.flatMap((namespace) =>
     cluster
@@ -23,7 +25,14 @@ export function listRunningPods({ cluster }: World, namespaces = NAMESPACES): Ru
       .map((pod) => {
         const { metadata, spec } = pod.object;
         const containers = spec.containers.map(({ name }) => name);
-        return { pod, namespace, workload: metadata.labels?.['app'] ?? '', containers };
+        const workload = metadata.labels?.['app'] ?? '';
+        return { pod, namespace, workload, kind: kindOf(pod, workload), containers };
       }),
   );
+}
+
+function kindOf({ object }: MemoryPod, workload: string): RunningPod['kind'] {
+  const owner = readController(object.metadata);
+  if (owner?.kind !== 'Job') return 'Deployment';
+  return owner.name === workload ? 'Job' : 'CronJob';
 }

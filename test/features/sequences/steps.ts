@@ -15,6 +15,7 @@ import { RENAME_CONTAINER } from './steps/rename-container.ts';
 import { REPAIR } from './steps/repair.ts';
 import { REPLACE_WORKLOAD } from './steps/replace-workload.ts';
 import { RESTART } from './steps/restart.ts';
+import { SHARE_IMAGE } from './steps/share-image.ts';
 import { SPARING_TRIAL } from './steps/sparing-trial.ts';
 import { SWITCH_IN_ROUNDS } from './steps/switch-in-rounds.ts';
 import { SYNC } from './steps/sync.ts';
@@ -43,6 +44,7 @@ export const STEP_KINDS: readonly StepKind[] = [
   REPLACE_WORKLOAD,
   RESTART,
   SAVED_FILE,
+  SHARE_IMAGE,
   SKEW_CLOCK,
   SPARING_TRIAL,
   SWITCH_IN_ROUNDS,
