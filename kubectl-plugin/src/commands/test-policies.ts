@@ -121,8 +121,8 @@ async function findYamlFilesBelow(root: string, output: Output): Promise<string[
 }
 
 /**
- * Lists a directory. In a mounted ConfigMap or Secret, it leaves out `..data` and the dated directory to which that link
- * leads, because Kubernetes also links each of their files under the file's own name.
+ * Lists a directory. In a mounted ConfigMap or Secret, it leaves out `..data` and the dated directory to which that
+ * link leads, because Kubernetes also links each of their files under the file's own name.
  */
 async function listEntries(directory: string): Promise<readonly Dirent[]> {
   const entries = await readdir(directory, { withFileTypes: true });
@@ -145,8 +145,8 @@ async function statLinkTarget(link: string, output: Output): Promise<Stats | und
 
 /**
  * Runs the tests of a file. Documents of other kinds are ignored.
- * @param started identifies the tests that have run, each with its policy file. A link to such a test is skipped, unless
- *   the test finds another policy file from the link's directory.
+ * @param started identifies the tests that have run, each with its policy file. A link to such a test is skipped,
+ *   unless the test finds another policy file from the link's directory.
  */
 async function suitesOf(
   file: string,

@@ -66,7 +66,7 @@ export async function planProposalEdit(
 }
 
 /**
- * Returns a warning for each path or pattern that `proposal deny` cannot remove, because the container does not list it.
+ * Returns a warning for each path or pattern that `proposal deny` cannot remove, because it is not listed.
  * @param after the rules of the proposal once the other entries have been removed
  */
 function describeUnlisted(

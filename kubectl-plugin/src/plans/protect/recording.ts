@@ -1,5 +1,5 @@
 // Turns the recording of violations' arguments on or off for a whole cluster policy. It also builds the warning that
-// arguments are still being recorded when a policy switches to protect mode, or after the user has turned recording off.
+// arguments are still being recorded when a policy switches to protect mode, or after the user has set `Omit`.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
