@@ -11,7 +11,9 @@ import { findRestartWithOutage, type FollowerDesk, StepFollower } from './step-f
 import { Story } from './story.ts';
 import { PLAYED_DAYS, WEEK_DAYS } from './tasks.ts';
 
-const WEEKS = 4;
+const LEAST_WEEKS = 4;
+/** A namespace whose only step comes from a slow run can get its policy late, and then needs further weeks. */
+const MAX_WEEKS = 9;
 /** These commands show programs, and a person must decide whether to allow them. */
 const REVIEW = /^(violations|proposal review) /;
 /** The advice for a workload that cannot become ready by itself ends with a command that a person may choose to run. */
@@ -55,7 +57,8 @@ class OldCompany implements FollowerDesk {
     }
 
     const follower = new StepFollower(this, this.#world);
-    for (let week = 0; week < WEEKS; week++) {
+    for (let week = 0; week < MAX_WEEKS; week++) {
+      if (week >= LEAST_WEEKS && (await this.#listUndecided()).length === 0) break;
       for (const weekday of PLAYED_DAYS) {
         story.day = week * WEEK_DAYS + weekday;
         await this.#playDay(story.day);
@@ -63,7 +66,6 @@ class OldCompany implements FollowerDesk {
         if (acceptsOutages && story.day === 2 * WEEK_DAYS) await follower.acceptOutages();
       }
     }
-    await cluster.untilQuiet();
     await this.#checkEnd();
   }
 
@@ -122,25 +124,38 @@ class OldCompany implements FollowerDesk {
 
   async #checkEnd(): Promise<void> {
     const { story, applications } = this.#world;
-    const rows = JSON.parse((await this.read('workloads -A -o json')).stdout) as ListedWorkload[];
+    for (const { namespace, name, state, nextStep } of await this.#listUndecided())
+      story.report('It ends', `${namespace}/${name}`, `is ${state}, and "${nextStep}" names no decision`);
+    const rows = await this.#listRows();
     for (const each of applications) {
       const own = rows.filter(({ name }) => name.startsWith(each.profile.name));
-      const unprotected = own.filter(({ state }) => state !== 'protected');
-      for (const row of unprotected) {
-        story.note(`${each.title} is ${row.state}, with the step "${row.nextStep}"`);
-        if (!(await this.#namesDecision(row)))
-          story.report('It ends', each.title, `is ${row.state}, and "${row.nextStep}" names no decision`);
-      }
+      const isProtected = own.length > 0 && own.every(({ state }) => state === 'protected');
       // The successor runs every task, so that a denial of a recorded exec shows.
       const pods = await each.examine();
-      if (own.length > 0 && unprotected.length === 0)
-        for (const pod of pods) each.account.checkProtected(pod);
+      if (isProtected) for (const pod of pods) each.account.checkProtected(pod);
     }
   }
 
+  async #listRows(): Promise<ListedWorkload[]> {
+    await this.#world.cluster.untilQuiet();
+    const rows = JSON.parse((await this.read('workloads -A -o json')).stdout) as ListedWorkload[];
+    return rows.filter(({ namespace }) => this.#all.some(({ profile }) => profile.namespace === namespace));
+  }
+
+  /** Lists the workloads that are not protected, although nothing asks a person for a decision. */
+  async #listUndecided(): Promise<ListedWorkload[]> {
+    const undecided: ListedWorkload[] = [];
+    for (const row of await this.#listRows())
+      if (row.state !== 'protected' && !(await this.#namesDecision(row))) undecided.push(row);
+    return undecided;
+  }
+
   async #namesDecision(row: ListedWorkload): Promise<boolean> {
-    const { nextStep, kind, namespace, name } = row;
+    const { nextStep, note, kind, namespace, name } = row;
     if (findRestartWithOutage(row) !== undefined || REVIEW.test(nextStep)) return true;
+    // A run never gets as old as `--ready-after` asks, so it depends on the decision about a neighbour's violation.
+    if ((kind === 'Job' || kind === 'Pod' || kind === 'SparkApplication') && note.includes(' would deny '))
+      return true;
     const advice = row.readiness?.step?.advice ?? [];
     if (advice.some(({ text }) => DECISION.test(text))) return true;
     if (!nextStep.endsWith(' --dry-run')) return false;
