@@ -1,6 +1,7 @@
 // Some commands succeed although they do not achieve what the user wants. They warn of that, and these tests run the
 // commands that the warnings suggest.
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import { MINER, shell } from './rounds/scene.ts';
@@ -56,6 +57,12 @@ async function follow(cluster: MemoryCluster, warnings: string, count: number): 
   }
 }
 
+function forbid(cluster: MemoryCluster, paths: RegExp): void {
+  cluster.api.intercept = (_, { path }, username) => {
+    if (username === 'alice' && paths.test(path)) throw new ApiError(path, 403, {});
+  };
+}
+
 describe('policy protect for one workload or image', () => {
   const PROTECT = 'policy protect rules --workload deploy/web';
   const MONITOR = 'policy monitor rules --workload deploy/web';
@@ -96,6 +103,32 @@ describe('policy protect for one workload or image', () => {
       const warnings = await warningsOf(cluster, PROTECT);
       expect(warnings).toContain('remove its field mode in ClusterWorkloadPolicy "rules"');
       expect(findCommands(warnings)).toEqual([]);
+    },
+  );
+
+  it('names the field of the default rules, which no command changes', async () => {
+    const { cluster } = await startWith(ofNamespace({ defaultRules: { ...monitored, executables: RULES } }));
+    expect(await warningsOf(cluster, PROTECT)).toContain('set spec.defaultRules.mode to protect');
+  });
+
+  it.each([monitored, { exceptions: [{ namespace: 'shop', container: 'app', ...monitored }] }])(
+    'refers a user who may not read the cluster policy to an administrator: %j',
+    async (spec) => {
+      const { cluster } = await startWith(ofCluster(spec));
+      forbid(cluster, /^(?!.*\/namespaces\/shop\/)/);
+      expect(await warningsOf(cluster, PROTECT)).toContain('Ask an administrator');
+    },
+  );
+
+  it.each(['is scaled to zero', 'has pods that the user may not list'])(
+    'warns only of the own containers of a workload that %s',
+    async (situation) => {
+      const rulesByContainer = { ...monitoredApp.rulesByContainer, db: monitored };
+      const { cluster, web } = await startWith(ofNamespace({ rulesByContainer }));
+      if (situation === 'is scaled to zero') await web.scale(0);
+      else forbid(cluster, /\/pods$/);
+      await follow(cluster, await warningsOf(cluster, PROTECT), 1);
+      expect(await warningsOf(cluster, PROTECT)).toBe('');
     },
   );
 
@@ -164,6 +197,7 @@ describe('violationArguments=Omit', () => {
 
   it.each<[string, Policy]>([
     [`${OMIT} -A`, ofCluster(recording)],
+    [`${OMIT} -A --image ${IMAGE}`, ofCluster({ trial: RECORDS })],
     [OMIT, ofCluster({ ...recording, exceptions: [staging, { ...staging, namespace: 'other' }] })],
     [OMIT, ofNamespace({ defaultRules: recording })],
     [`${OMIT} --workload deploy/web`, ofCluster({ exceptions: [staging] })],

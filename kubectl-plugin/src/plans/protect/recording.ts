@@ -2,7 +2,7 @@
 // arguments are still being recorded when a policy switches to protect mode, or after the user has set `Omit`.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy, toTrialPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import {
   describeScope,
@@ -84,12 +84,21 @@ export function warnAfterClusterOmit(
     const copy = toNamedCopy(policy, exception);
     if (recordsIn(copy, exception, scopes)) ends.push(toWithdrawal(copy, exception));
   }
-  const { trial } = policy.spec;
-  if (trial !== undefined && [trial, ...(trial.exceptions ?? [])].some(isRecording))
+  if (trialRecordsIn(policy, scopes))
     ends.push({
       text: `To end the recording in the trial, remove violationArguments from spec.trial of the cluster policy ${policy.metadata.name}.`,
     });
   return toWarning(ends);
+}
+
+/** Whether the trial's own rules or exceptions record arguments in a container that one of `scopes` selects. */
+function trialRecordsIn(policy: ClusterWorkloadPolicy, scopes: readonly ExceptionScope[]): boolean {
+  const { exceptions = [], ...rules } = policy.spec.trial ?? {};
+  const parts: readonly PolicyException[] = [rules, ...exceptions];
+  return parts.filter(isRecording).some((part) => {
+    const copy = toTrialPolicy(policy, part.namespace ?? WITHOUT_EXCEPTIONS);
+    return copy !== undefined && recordsIn(copy, part, scopes);
+  });
 }
 
 /** Works like {@link warnAfterClusterOmit}, for a change in one namespace. */

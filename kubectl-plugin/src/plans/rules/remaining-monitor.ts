@@ -25,6 +25,7 @@ import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { monitorCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
 import { fetchCheckedContainers, findCovered } from '../../views/exceptions/exception-coverage.ts';
+import { readOrigins } from '../../views/exceptions/lasting-scope.ts';
 import { clusterScope } from '../protect/namespace-policy.ts';
 import type { ChangedPolicy } from './exception-notes.ts';
 import type { RuleSource } from './rule-source.ts';
@@ -55,17 +56,23 @@ export async function warnOfRemainingMonitor(
   return [{ warning, details: formatParagraphs(joinEqualParagraphs(causes)).map(indentLine) }];
 }
 
-/** Returns the containers that `scope` selects. If no pod is found, returns those for which the policy has rules. */
+/**
+ * Returns the containers that `scope` selects. If no pod is found, returns the containers of the workload's pod
+ * template. Without a template, returns the containers for which the policy has rules.
+ */
 async function listSubjects(
   client: ApiClient,
   { policy, holder }: RuleSource,
   scope: ExceptionScope,
 ): Promise<readonly RuleSubject[]> {
-  const containers = await fetchCheckedContainers(client, policy.metadata.namespace);
+  const { namespace } = policy.metadata;
+  const containers = await fetchCheckedContainers(client, namespace);
   const covered = containers === undefined ? [] : findCovered(containers, holder, scope);
   if (covered.length > 0) return covered;
   const workload = scope.workload && fromExceptedWorkload(scope.workload);
-  const names = scope.container === undefined ? [...writtenRules(policy.spec).keys()] : [scope.container];
+  const origin = workload && (await readOrigins(client, namespace, [workload])).of(workload);
+  const all = origin?.containers ?? [...writtenRules(policy.spec).keys()];
+  const names = scope.container === undefined ? all : [scope.container];
   return names.map((container) => ({ container, workload, image: scope.image }));
 }
 
@@ -80,8 +87,8 @@ function listCauses(source: RuleSource, after: ChangedPolicy, subject: RuleSubje
     if (exception.mode === 'protect') return causes;
     if (exception.mode === 'monitor') causes.push(describeException(source, exception));
   }
-  if (isOfCluster) return [...causes, ...describeClusterMode(source)];
   const { container } = subject;
+  if (isOfCluster) return [...causes, ...describeClusterMode(source, container)];
   const ownMode = rulesOf(policy.spec, container)?.mode;
   if (ownMode === undefined && policy.spec.mode === 'monitor')
     causes.push({ text: WHOLE_POLICY, commands: [protectCommand(policy, {})] });
@@ -103,15 +110,14 @@ function rankOf({ workload, image, until, container }: PolicyException): number 
   return container === undefined ? 0 : 1;
 }
 
-function describeClusterMode({ object, holder }: RuleSource): Paragraph[] {
+function describeClusterMode({ object, holder, policy }: RuleSource, container: string): Paragraph[] {
+  // The user may read only the copy, which does not show whether a mode comes from an exception of the cluster policy.
+  if (object.metadata.namespace !== undefined) {
+    const mode = rulesOf(policy.spec, container)?.mode ?? policy.spec.mode;
+    const text = 'The cluster policy sets monitor mode there. Ask an administrator to change that.';
+    return mode === 'monitor' ? [{ text }] : [];
+  }
   if (anyPolicyOf(object).spec.mode === 'protect') return [];
-  // The user may read only the copy, which does not show whether its mode comes from an exception for the namespace.
-  if (object.metadata.namespace !== undefined)
-    return [
-      {
-        text: 'The cluster policy is in monitor mode in this namespace. Ask an administrator to change that.',
-      },
-    ];
   const command = `${pluginPrefix()} protect ${clusterScope(holder.policy)} --mode protect`;
   return [{ text: WHOLE_POLICY, commands: [command] }];
 }
