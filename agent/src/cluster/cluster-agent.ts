@@ -46,7 +46,7 @@ const POLICY_SYNC_TIMEOUT_MS = 5_000;
  */
 const HELD_POLICY_SYNC_TIMEOUT_MS = 30_000;
 /**
- * How long the agent may take to bind the runtime's list of containers before that counts as its own failure. If the
+ * How long a new agent may take to bind the runtime's list of containers before that counts as its own failure. If the
  * runtime returns after a long outage, the previous agent can ask for the node just while a healthy agent binds the list.
  */
 const BINDING_GRACE_MS = 30_000;
@@ -228,11 +228,14 @@ export function createClusterAgent(parts: {
    * containers. It is Infinity while no list waits. After an error, the agent counts as failed until it has bound a list.
    */
   let bindingDueMs = Infinity;
+  // An agent that takes the node back needs no grace period, because no previous agent asks it for the node. The period
+  // would only keep the agent's pod ready for longer while the binding hangs.
+  const graceMs = parts.isTakingBack === true ? 0 : BINDING_GRACE_MS;
   const connect = (handlers: NriHandlers): NriPlugin => {
     const observed: NriHandlers = {
       ...handlers,
       async synchronize(...list) {
-        bindingDueMs = Math.min(bindingDueMs, performance.now() + BINDING_GRACE_MS);
+        bindingDueMs = Math.min(bindingDueMs, performance.now() + graceMs);
         try {
           await handlers.synchronize(...list);
           bindingDueMs = Infinity;

@@ -63,7 +63,7 @@ beforeEach(async () => {
   metrics = startMetrics();
   createAgent();
 });
-function createAgent(): void {
+function createAgent({ isTakingBack = false } = {}): void {
   kernel = createFakeKernel();
   health = createNodeHealth();
   const args = [
@@ -81,6 +81,7 @@ function createAgent(): void {
     cluster: options.cluster,
     client: server.client,
     kernel,
+    isTakingBack,
     metrics,
     violations: createCumulativeLog<NodeViolation>({ incarnation: 'i1' }),
     health: health.subjects,
@@ -191,6 +192,17 @@ describe('while it binds the list of containers, the agent', () => {
     const withNextList = health.unreadiness();
     await second.finish();
     expect([atFirst, later, withNextList].map((each) => each?.isWaiting)).toEqual([true, false, true]);
+  });
+
+  it('uses up its kept readiness from the start if it takes the node back', async () => {
+    await agent.stop();
+    createAgent({ isTakingBack: true });
+    const starting = agent.start();
+    const binding = await holdBinding();
+    const unreadiness = health.unreadiness();
+    await binding.finish();
+    await starting;
+    expect(unreadiness).toMatchObject({ isWaiting: false });
   });
 
   it('gets no more time by trying again after an error', async () => {
