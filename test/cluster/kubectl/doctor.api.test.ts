@@ -325,6 +325,30 @@ describe('the runtime of a node', () => {
   });
 });
 
+it('names a pod that is terminating beside a new agent, and still exits with 0', async () => {
+  const run = async (line: string): Promise<void> => expect((await shell.command(line)).code, line).toBe(0);
+  const setFinalizers = (value: string): Promise<void> =>
+    run(`kubectl patch pod stopping --type merge -p '{"metadata":{"finalizers":${value}}}'`);
+  await run(`kubectl run stopping --image app --overrides '{"spec":{"nodeName":"node-1"}}'`);
+  await run('kubectl wait pod stopping --for condition=Ready --timeout 60s');
+  await setFinalizers('["example.org/keep"]');
+  await run('kubectl delete pod stopping --wait=false');
+  await doctor.green();
+
+  kubelets.isRefused = () => true;
+  await run(`kubectl rollout restart -n ${NAMESPACE} daemonset/runtime-enforcer-agent`);
+  const finding = await doctor.found('the pod default/stopping is terminating');
+  expect(finding).toMatchObject({ severity: 'note', subject: 'node node-1' });
+  expect((await shell.plugin('doctor')).code).toBe(0);
+  expect((await shell.command(finding.repair ?? 'false')).stdout).toContain('stopping');
+
+  kubelets.isRefused = () => false;
+  await setFinalizers('null');
+  await run(`kubectl delete pods -n ${NAMESPACE} --field-selector status.phase=Pending`);
+  await run(`kubectl rollout status -n ${NAMESPACE} daemonset/runtime-enforcer-agent --timeout 60s`);
+  await doctor.green();
+});
+
 it('names a firewall if the webhook does not respond to the API server', async () => {
   webhook.isSilent = true;
   const { severity } = await doctor.found(`The likely cause is a firewall: allow TCP port ${webhook.port}`);
