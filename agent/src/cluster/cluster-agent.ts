@@ -228,8 +228,8 @@ export function createClusterAgent(parts: {
    * containers. It is Infinity while no list waits. After an error, the agent counts as failed until it has bound a list.
    */
   let bindingDueMs = Infinity;
-  // An agent that takes the node back needs no grace period, because no previous agent asks it for the node. The period
-  // would only keep the agent's pod ready for longer while the binding hangs.
+  // An agent that takes the node back needs no grace period, because normally no older agent asks it for the node.
+  // The period would only keep the agent's pod ready for longer while the binding hangs.
   const graceMs = parts.isTakingBack === true ? 0 : BINDING_GRACE_MS;
   const connect = (handlers: NriHandlers): NriPlugin => {
     const observed: NriHandlers = {
