@@ -120,6 +120,14 @@ describe('policy protect for one workload or image', () => {
     },
   );
 
+  it('still warns, and succeeds, if the API server fails to list the pods', async () => {
+    const { cluster } = await startWith(ofNamespace(monitored));
+    cluster.api.intercept = (_, { path }, username) => {
+      if (username === 'alice' && path.endsWith('/pods')) throw new ApiError(path, 500, {});
+    };
+    expect(await warningsOf(cluster, PROTECT)).toContain('The whole policy is in monitor mode.');
+  });
+
   it.each(['is scaled to zero', 'has pods that the user may not list'])(
     'warns only of the own containers of a workload that %s',
     async (situation) => {

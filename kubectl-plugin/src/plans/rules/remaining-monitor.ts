@@ -4,6 +4,7 @@ import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { resolveRules, type RuleSubject } from '@runtime-enforcer/api/policy/effective-rules';
 import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { inOrderOfClusterPolicy } from '@runtime-enforcer/api/policy/exceptions/exception-ends';
 import {
   describeScope,
   type ExceptionScope,
@@ -13,6 +14,7 @@ import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exc
 import { fromExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeEnd } from '../../base/duration.ts';
 import { indentLine } from '../../base/line.ts';
@@ -66,14 +68,20 @@ async function listSubjects(
   scope: ExceptionScope,
 ): Promise<readonly RuleSubject[]> {
   const { namespace } = policy.metadata;
-  const containers = await fetchCheckedContainers(client, namespace);
+  const containers = await fetchCheckedContainers(client, namespace).catch(ignoreApiError);
   const covered = containers === undefined ? [] : findCovered(containers, holder, scope);
   if (covered.length > 0) return covered;
   const workload = scope.workload && fromExceptedWorkload(scope.workload);
-  const origin = workload && (await readOrigins(client, namespace, [workload])).of(workload);
+  const origin =
+    workload && (await readOrigins(client, namespace, [workload]).catch(ignoreApiError))?.of(workload);
   const all = origin?.containers ?? [...writtenRules(policy.spec).keys()];
   const names = scope.container === undefined ? all : [scope.container];
   return names.map((container) => ({ container, workload, image: scope.image }));
+}
+
+/** The pods and workloads are read only for the warning, so an error from the API server must not fail the command. */
+function ignoreApiError(error: unknown): undefined {
+  if (!(error instanceof ApiError)) throw error;
 }
 
 /** Describes everything that keeps one container in monitor mode, beginning with the cause that takes precedence. */
@@ -81,7 +89,7 @@ function listCauses(source: RuleSource, after: ChangedPolicy, subject: RuleSubje
   const { policy, exceptions } = after;
   const isOfCluster = source.holder.kind === 'ClusterWorkloadPolicy';
   const applied = exceptionsFor({ ...policy.spec, exceptions }, { ...subject, nowMs: clusterNowMs() });
-  const ordered = isOfCluster ? applied.toSorted((one, other) => rankOf(one) - rankOf(other)) : applied;
+  const ordered = isOfCluster ? inOrderOfClusterPolicy(applied) : applied;
   const causes: Paragraph[] = [];
   for (const exception of ordered.toReversed()) {
     if (exception.mode === 'protect') return causes;
@@ -102,12 +110,6 @@ function listCauses(source: RuleSource, after: ChangedPolicy, subject: RuleSubje
       text: `The default rules set monitor mode. To end that, set spec.defaultRules.mode to protect in ${source.handle.title}.`,
     });
   return causes;
-}
-
-/** Orders the exceptions of a cluster policy as `toPolicyCopy` applies them. A higher rank takes precedence. */
-function rankOf({ workload, image, until, container }: PolicyException): number {
-  if ((workload ?? image ?? until) !== undefined) return 2;
-  return container === undefined ? 0 : 1;
 }
 
 function describeClusterMode({ object, holder, policy }: RuleSource, container: string): Paragraph[] {

@@ -76,17 +76,20 @@ function overridesAny(exception: PolicyException, others: readonly PolicyExcepti
   });
 }
 
-/**
- * Returns the exceptions in the order in which they apply. A cluster policy merges its lasting exceptions for whole
- * namespaces, and then those for container names, into its copy before the other exceptions apply (see `toPolicyCopy`).
- */
 function inOrderOfEffect(spec: ExceptedPolicySpec): readonly PolicyException[] {
-  if ('rulesByContainer' in spec) return spec.exceptions ?? [];
+  return 'rulesByContainer' in spec ? (spec.exceptions ?? []) : inOrderOfClusterPolicy(spec.exceptions);
+}
+
+/**
+ * Returns exceptions of a cluster policy in the order in which they apply. A cluster policy merges its lasting exceptions
+ * for whole namespaces, and then those for container names, into its copy before the others apply (see `toPolicyCopy`).
+ */
+export function inOrderOfClusterPolicy(exceptions: readonly PolicyException[]): readonly PolicyException[] {
   const rankOf = ({ workload, image, until, container }: PolicyException): number => {
     if ((workload ?? image ?? until) !== undefined) return 2;
     return container === undefined ? 0 : 1;
   };
-  return spec.exceptions.toSorted((one, other) => rankOf(one) - rankOf(other));
+  return exceptions.toSorted((one, other) => rankOf(one) - rankOf(other));
 }
 
 function endMsOf({ until }: PolicyException): number {
