@@ -96,8 +96,7 @@ describe('a replacement of the agent while containers start', () => {
   after(async () => {
     over.abort();
     await Promise.allSettled(loops);
-    // In the short form, no other file uses the node afterwards.
-    if (IS_WHOLE_SUITE) for (const pod of pods) await removePod(cri, pod);
+    for (const pod of pods) await removePod(cri, pod);
     await agent.signal('SIGTERM');
     await pool.close();
     ports.close();

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { createCertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { type AgentClient, createAgentClient } from '@runtime-enforcer/rpc/agent-client';
 import type { ReportedPage, ReportedViolation } from '@runtime-enforcer/rpc/reported';
@@ -56,6 +57,21 @@ export async function reportedOccurrences(port: number, executablePath: string):
     }
   });
   return occurrences;
+}
+
+/** Returns what the agent has reported for the proposal with this uid. The controller would store that in the status. */
+export async function reportedObservations(port: number, proposalUid: string): Promise<NodeObservation[]> {
+  const found: NodeObservation[] = [];
+  await withObserver(port, async (client) => {
+    for await (const event of client.watch({ signal: AbortSignal.timeout(WATCH_TIMEOUT_MS) })) {
+      if (event.kind === 'lost') throw event.error;
+      const page = event.report.observations;
+      if (page === undefined) continue;
+      for (const { value } of page.entries) if (value.proposalUid === proposalUid) found.push(value);
+      if (!page.more) return;
+    }
+  });
+  return found;
 }
 
 async function* violationPages(client: AgentClient): AsyncGenerator<ReportedPage<ReportedViolation>> {

@@ -37,20 +37,22 @@ const GUEST_BUDGET_MS = 5_400_000;
 const TEST_BUDGET_MS = 900_000;
 const VALID_MS = 7_200_000;
 /** In their order. `handover` is first because it needs a node without an agent, and `agent` releases the node. */
-const FILES = ['handover', 'debugger', 'oversized-list', 'agent'];
+const FILES = ['handover', 'relearning', 'debugger', 'oversized-list', 'agent'];
+/** The files of the short form. They need neither the debugger nor the collector. */
+const SHORT_FILES = ['handover', 'relearning'];
 /** The files to run, separated by commas. */
 const ONLY_VARIABLE = 'RUNTIME_ENFORCER_SUITE';
 
 /**
  * The cluster-agent suite: the shipped agent and debugger in a guest, with an API server and a collector on the host.
- * Its short form only replaces the agent of the latest release while containers start.
+ * Its short form replaces the agent of the latest release while containers start, and learns one workload twice.
  */
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'more replacements, learning, telemetry and the debugger run by name: npm test -- cluster-agent',
+      'more replacements and learning, telemetry and the debugger run by name: npm test -- cluster-agent',
     );
-  const files = scope === 'part' ? ['handover'] : selectFiles(process.env[ONLY_VARIABLE]);
+  const files = scope === 'part' ? SHORT_FILES : selectFiles(process.env[ONLY_VARIABLE]);
   const payload = [...(await agentPayload())];
   if (files.includes('handover')) payload.push(await releasedPayload());
   const directory = await createRunDirectory();
@@ -59,15 +61,15 @@ export const run: RunSuite = async (report, scope) => {
   try {
     plane = await startControlPlane();
     await installCustomResources(plane.admin.client);
-    if (files.some((file) => file !== 'handover')) {
+    const { agent, collector: shown, authority } = await collectorCertificates(directory);
+    payload.push(...(await observerCertificates(authority)));
+    if (files.some((file) => !SHORT_FILES.includes(file))) {
       const debuggerBundle = join(directory, 'debugger');
       await bundleProgram(DEBUGGER, debuggerBundle);
-      const { agent, collector: shown, authority } = await collectorCertificates(directory);
       collector = await startCollector(directory, shown);
       payload.push(
         { path: COLLECTOR_CERTIFICATES, source: agent },
         { path: DEBUGGER_DIRECTORY, source: debuggerBundle },
-        ...(await observerCertificates(authority)),
       );
     }
     report.heading('an agent of a cluster, on Linux 6.12');
