@@ -123,6 +123,18 @@ describe('a replacement under another name', () => {
     expect(play([blue(), green({ from: 0 })], { firstMinute: 90 })).toEqual([]);
   });
 
+  it.each([
+    ['Job', 'report'],
+    ['Deployment', 'mail'],
+  ])('of a %s does not count if an earlier Job ran the only shared image as a sidecar', (kind, image) => {
+    const runs = [
+      green({ kind: 'Job', name: 'earlier', repositories: ['report', 'proxy'], from: 60, to: 62 }),
+      blue({ kind, repositories: ['web', 'proxy'] }),
+      green({ kind, repositories: [image, 'proxy'], from: 120, to: 150 }),
+    ];
+    expect(play(runs)).toEqual([]);
+  });
+
   describe.each([
     ['last', (image: string) => [image, 'proxy']],
     ['first', (image: string) => ['proxy', image]],
@@ -172,6 +184,22 @@ describe('the number of remembered workloads', () => {
     expect(history.size).toBe(1);
     history.record([], minutes * MINUTE_MS);
     expect(history.size).toBe(0);
+  });
+
+  it('includes only the last of several unprotected Jobs with a sidecar for two hours', () => {
+    const history = new ProtectionHistory();
+    for (const minute of [0, 1, 2]) {
+      const job = green({ kind: 'Job', name: `report-${minute}`, repositories: ['report', 'proxy'] });
+      history.record([{ ...job, createdAtMs: 0 }], minute * MINUTE_MS);
+    }
+    for (const [minute, size] of [
+      [12, 1],
+      [121, 1],
+      [122, 0],
+    ] as const) {
+      history.record([], minute * MINUTE_MS);
+      expect(history.size).toBe(size);
+    }
   });
 
   it('stops growing after ten minutes with 500 new unprotected Jobs a minute', () => {

@@ -92,8 +92,7 @@ export class ProtectionHistory {
 
   /** @param workloads all workloads of the namespace that have pods now */
   record(workloads: readonly WorkloadProtection[], nowMs: number): void {
-    for (const [key, workload] of this.#workloads)
-      if (canBeForgotten(workload, nowMs)) this.#workloads.delete(key);
+    this.#forget(nowMs);
     this.#running = new Set();
     for (const workload of workloads) {
       const remembered = update(this.#workloads.get(keyOf(workload)), workload, nowMs);
@@ -107,6 +106,25 @@ export class ProtectionHistory {
     const lost = all.filter((workload) => this.#hasLostProtection(workload, nowMs));
     const replacements = REPLACEMENT_RULES.flatMap((rule) => this.#findReplacements(rule, all, nowMs));
     return new Set([...lost, ...replacements]).size;
+  }
+
+  /**
+   * Forgets a Job or another one-off pod that had no protection as soon as it stops counting, because a cluster can start
+   * hundreds of them a minute. If such Jobs had a sidecar, the last Job with each list of images stays as long as other
+   * workloads do. Without that Job, two unrelated workloads with the sidecar's image could look like a replacement.
+   */
+  #forget(nowMs: number): void {
+    const keptImageLists = new Set<string>();
+    const newestFirst = [...this.#workloads].toReversed();
+    for (const [key, workload] of newestFirst) {
+      if (nowMs - workload.seenAtMs >= REMEMBERED_FOR_MS) this.#workloads.delete(key);
+      else if (isUnprotectedRun(workload) && !hasRunRecently(workload, nowMs)) {
+        const { repositories } = workload.latest;
+        const imageList = repositories.join(' ');
+        if (repositories.length > 1 && !keptImageLists.has(imageList)) keptImageLists.add(imageList);
+        else this.#workloads.delete(key);
+      }
+    }
   }
 
   #hasLostProtection(workload: RememberedWorkload, nowMs: number): boolean {
@@ -170,13 +188,8 @@ function hasRunRecently({ latest: { kind }, seenAtMs }: RememberedWorkload, nowM
   return isBatchKind(kind) && nowMs - seenAtMs < AFTER_RUN_MS;
 }
 
-/**
- * A Job or another one-off pod that had no protection is forgotten as soon as it stops counting after its run. A cluster
- * can start hundreds of them a minute, each under a new name.
- */
-function canBeForgotten({ latest, seenAtMs, protectedAtMs }: RememberedWorkload, nowMs: number): boolean {
-  const isUnprotectedRun = isPerRunKind(latest.kind) && protectedAtMs.size === 0;
-  return nowMs - seenAtMs >= (isUnprotectedRun ? AFTER_RUN_MS : REMEMBERED_FOR_MS);
+function isUnprotectedRun({ latest, protectedAtMs }: RememberedWorkload): boolean {
+  return isPerRunKind(latest.kind) && protectedAtMs.size === 0;
 }
 
 function update(
