@@ -156,8 +156,13 @@ async function serve(): Promise<void> {
   for (;;) {
     const plugin = await runtime.accept(TEST_MS).catch(() => undefined);
     if (plugin === undefined) return;
-    await plugin.configure();
-    await plugin.synchronize([POD], containers);
+    try {
+      await plugin.configure();
+      await plugin.synchronize([POD], containers);
+    } catch {
+      // An agent can end or disconnect at any time. A runtime then drops that connection, and accepts the next one.
+      continue;
+    }
     const entry = { plugin, syncedAt: performance.now(), closedAt: Infinity };
     void plugin.closed.then(() => (entry.closedAt = performance.now()));
     served.push(entry);
@@ -269,13 +274,16 @@ describe('when an upgrade fails', { timeout: TEST_MS }, () => {
     await isReady(old);
     const replaced = await startAgent('replaced');
     await serves(replaced);
+    // The first agent polls the lock too. If it won the lock between the other two, the last pod would not get the
+    // node from another new agent. So the first agent is paused during that handover.
+    old.child.kill('SIGSTOP');
     const next = await startAgent('new');
     await serves(next);
+    old.child.kill('SIGCONT');
     await replaced.end('SIGTERM');
     await next.end('SIGKILL');
     await serves(old);
-    // The first agent can win the lock between the other two, and then bars the replaced pod as well.
-    expect(await old.metrics()).toContain(BARRED);
+    expect((await old.metrics()).match(/^runtime_enforcer_barred_agent_info.*/gm)).toEqual([BARRED]);
   });
 
   it('a barred pod takes the node when the previous agent has ended', async () => {
