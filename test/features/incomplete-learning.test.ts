@@ -1,5 +1,6 @@
 // A proposal lacks the entrypoint if learning did not see the container start. These tests check that the tools say so.
 import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { expect, it } from 'vitest';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
@@ -66,3 +67,43 @@ it.each(['', '--deny-drift --mode protect'])(
     expect(stderr).not.toContain('upgrade');
   },
 );
+
+it('exports any number of proposals with the same requests, even if the workloads cannot be read', async () => {
+  const cluster = await startCluster({ learning: true });
+  const exportAll = async () => {
+    await cluster.untilQuiet();
+    const from = cluster.api.requests.length;
+    const { code, stdout, stderr } = await cluster.tryRun('export -A --proposals');
+    const policies = stdout.match(/^kind: /gm)?.length;
+    return { code, stderr, policies, requests: cluster.api.requests.length - from };
+  };
+  await cluster.deploy('web');
+  const { requests } = await exportAll();
+  await cluster.deploy('api');
+  await cluster.deploy('ledger', { namespace: 'bank' });
+  const expected = { code: 0, stderr: '', policies: 3 };
+  expect.soft(await exportAll()).toEqual({ ...expected, requests });
+
+  cluster.api.intercept = (_, { path }, username) => {
+    if (username === 'alice' && path.includes('/deployments')) throw new ApiError(path, 500, {});
+  };
+  expect(await exportAll()).toMatchObject(expected);
+});
+
+it('reports a probe that has not run in an export without options', async () => {
+  const cluster = await startCluster({ learning: true });
+  await cluster.deploy('web');
+  await cluster.untilQuiet();
+  const containers = [
+    { name: 'app', image: 'shop/web:1', livenessProbe: { exec: { command: ['/bin/check'] } } },
+  ];
+  await cluster.request({
+    method: 'PATCH',
+    path: '/apis/apps/v1/namespaces/shop/deployments/web',
+    patchType: 'application/merge-patch+json',
+    body: { spec: { template: { spec: { containers } } } },
+  });
+  expect((await cluster.tryRun('export -A --proposals')).stderr).toContain(
+    'shop/deploy-web: learning is incomplete: probe or hook not seen',
+  );
+});

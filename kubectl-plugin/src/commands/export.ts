@@ -12,6 +12,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { quoteFile } from '../base/input-file.ts';
 import { PluginError, UsageError, validValue } from '../base/plugin-error.ts';
@@ -30,10 +31,10 @@ import {
   proposalOf,
   PROPOSALS,
 } from '../cluster/objects.ts';
-import { readProposalWorkload } from '../cluster/proposal-workload.ts';
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { counted, named } from '../output/named.ts';
 import { preparePromotion, type Promotion } from '../plans/proposals/promotion.ts';
+import { listPodSpecs, type PodSpecOf } from '../views/proposals/proposal-pod-specs.ts';
 import { summarizeProposal } from '../views/proposals/proposal-summary.ts';
 import { findUnusualPaths } from '../views/proposals/unusual-paths.ts';
 import { describeCommit } from '../views/workloads/binding-step.ts';
@@ -71,12 +72,20 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
     namespace === undefined ? listAllPolicies(client, terminal) : listOwnPolicies(client, namespace),
     options.flag('proposals') ? listObjects(client, PROPOSALS, namespace) : [],
   ]);
+  // Without options, the workloads are read only for warnings, so an error from the API server must not fail the export.
+  const podSpecOf =
+    hasChoices || proposals.length === 0
+      ? undefined
+      : await listPodSpecs(client, namespace).catch((error: unknown) => {
+          if (!(error instanceof ApiError)) throw error;
+          return undefined;
+        });
   const existing = new Set(policies.map(objectKey));
   const all = [...policies];
   for (const proposal of proposals) {
     const index = names.findIndex((name) => isNamed(proposal, name));
     if (names.length > 0 && index < 0) continue;
-    const policy = await toPolicy(connection, terminal, proposal, promotion, existing).catch(
+    const policy = await toPolicy(connection, terminal, proposal, promotion, existing, podSpecOf).catch(
       (error: unknown) => {
         if (!(error instanceof PluginError) || (index >= 0 && hasChoices)) throw error;
         const title = named('WorkloadPolicyProposal', proposalOf(proposal).metadata);
@@ -194,6 +203,7 @@ async function toPolicy(
   object: KubeObject,
   promotion: Omit<Promotion, 'name'> | undefined,
   existing: ReadonlySet<string>,
+  podSpecOf: PodSpecOf | undefined,
 ): Promise<KubeObject> {
   const { name, namespace = '' } = object.metadata;
   let proposal = proposalOf(object);
@@ -202,8 +212,7 @@ async function toPolicy(
   let notes: Note[] = [];
   if (promotion === undefined) {
     policy = validValue(promote(proposal, 'monitor'), (problems) => new PluginError(problems));
-    const { podSpec } = await readProposalWorkload({ ...connection, namespace }, proposal);
-    gaps = summarizeProposal(proposal, podSpec).gaps;
+    gaps = summarizeProposal(proposal, podSpecOf?.(proposal)).gaps;
   } else {
     const mode = promotion.mode ?? 'monitor';
     const result = await preparePromotion({ ...connection, namespace }, object, {

@@ -29,10 +29,9 @@ import {
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { parseOutputFormat, printObjects, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
+import { listPodSpecs } from '../views/proposals/proposal-pod-specs.ts';
 import { summarizeProposal } from '../views/proposals/proposal-summary.ts';
 import { fetchPodCounts } from '../views/pods/protection-facts.ts';
-import { listWorkloadObjects } from '../views/workloads/workload-pods.ts';
-import { workloadKeyOf } from '../views/workloads/workload-rows.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
 
 interface Listing {
@@ -115,17 +114,11 @@ const policyColumns: Columns = async ({ client, namespace, objects, now }) => {
 };
 
 const proposalColumns: Columns = async ({ client, namespace, objects, now }) => {
-  const lists = objects.length === 0 ? [] : await listWorkloadObjects(client, namespace);
-  const podSpecs = new Map(
-    lists
-      .flatMap((each) => each ?? [])
-      .map(({ key, template }) => [`${template.metadata.namespace ?? ''}/${key}`, template.spec]),
-  );
+  const podSpecOf = objects.length === 0 ? undefined : await listPodSpecs(client, namespace);
   const findingsOf = (object: Stored): string => {
     try {
       const proposal = proposalOf(object);
-      const podSpec = podSpecs.get(`${proposal.metadata.namespace}/${workloadKeyOf(proposal)}`);
-      const { gaps, concerns } = summarizeProposal(proposal, podSpec);
+      const { gaps, concerns } = summarizeProposal(proposal, podSpecOf?.(proposal));
       return [...gaps, ...concerns].join(', ') || '-';
     } catch (error) {
       if (error instanceof PluginError) return 'unreadable';
