@@ -102,6 +102,17 @@ describe('a workload that --ready-after has left in monitor mode', () => {
     expect(await listRows(cluster)).toMatchObject([{ nextStep: `${ROUND} --dry-run` }]);
   });
 
+  it('gets no deletion if it is a bare pod, which nothing would replace', async () => {
+    const cluster = await startCluster();
+    await cluster.deploy('tool', { kind: 'Pod', podSpec: { restartPolicy: 'Always' } });
+    await cluster.advance('5s');
+    await leaveInMonitorMode(cluster);
+    expect(await listRows(cluster)).toMatchObject([
+      { nextStep: expect.stringMatching(/^policy protect .* --dry-run$/) as string },
+    ]);
+    expect(await cluster.run('workloads -o wide')).not.toContain('delete pod');
+  });
+
   it('keeps the only pod that an operator runs', async () => {
     const cluster = await startCluster();
     await cluster.deploy('db', { owner: OWNER });

@@ -85,8 +85,6 @@ export function findReplacement(
   const command = ['kubectl', 'delete', 'pod', pod.metadata.name, '-n', namespace];
   if (pods.some((other) => other.metadata.name !== pod.metadata.name && isServing(other)))
     return { command, outage: undefined };
-  if (kind === 'Pod')
-    return { command, outage: 'Kubernetes does not create this pod again after its deletion' };
   return { command, outage: 'all pods stop, because the workload has no other pod that is ready' };
 }
 
