@@ -238,6 +238,25 @@ describe('a policy for a whole namespace', () => {
     expect((await findRow(cluster, 'web')).nextStep).toBe(VIOLATIONS);
   });
 
+  it('restarts no older workload while another policy would deny a program in its proposal', async () => {
+    const cluster = await startCluster({ learning: true });
+    (await cluster.deploy('web')).exec('/app/setup');
+    await cluster.untilQuiet();
+    await monitor(cluster, 'namespace shop');
+    expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
+
+    const kind = 'ClusterWorkloadPolicy';
+    const spec = { mode: 'protect', namespaceSelector: {}, executables: { allowed: ['/app/server'] } };
+    await cluster.apply({ apiVersion: API_VERSION, kind, metadata: { name: 'base' }, spec });
+    await cluster.untilQuiet();
+    // Without this exception, the workload would count as protected, and no restart would be considered.
+    await cluster.run('policy monitor cwp/base --workload deployment/web --for 1h --reason test -n shop');
+    expect(await findRow(cluster, 'web')).toMatchObject({
+      nextStep: 'proposal review deploy-web -n shop',
+      note: expect.stringContaining('would deny /app/setup in a new pod') as string,
+    });
+  });
+
   it('protects a workload after seven days, although a cluster policy has only begun to monitor it', async () => {
     const { cluster, quiet, web } = await startNamespace();
     web.exec(...TOOL);
