@@ -36,16 +36,20 @@ export type Role = 'reader' | 'follower';
 
 export async function playCompany(seed: number, role: Role): Promise<Story> {
   const random = new SeededRandom(seed);
-  const story = new Story();
   const learning = random.below(2) === 0;
+  return await playInCluster({ seed, random, learning }, (world) => new Company(world, seed, role).play());
+}
+
+/** Starts a cluster without applications, lets `play` act in it, and returns what happened. */
+export async function playInCluster(
+  { seed, random, learning }: Readonly<{ seed: number; random: SeededRandom; learning: boolean }>,
+  play: (world: World) => Promise<void>,
+): Promise<Story> {
+  const story = new Story();
   story.note(`learning is ${learning ? 'on' : 'off'}`);
   const cluster = await MemoryCluster.start({ seed, learning, statusInterval: '30s' });
   try {
-    await new Company(
-      { cluster, story, random, applications: new Set(), debugCopies: [] },
-      seed,
-      role,
-    ).play();
+    await play({ cluster, story, random, applications: new Set(), debugCopies: [] });
   } finally {
     await cluster.stop();
   }

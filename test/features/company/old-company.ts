@@ -1,14 +1,13 @@
 // Plays a company whose workloads are older than the installation. It begins without any policy, and its administrator
 // runs nothing but next steps.
 import type { ListedWorkload } from '../../../kubectl-plugin/src/output/workload-row.ts';
-import { MemoryCluster } from '../../harness/memory-cluster/cluster.ts';
 import { SeededRandom } from '../../harness/memory-cluster/seeded-random.ts';
 import { Application } from './application.ts';
-import { DAY_MS, REPORTING_COMMANDS } from './company.ts';
+import { DAY_MS, playInCluster, REPORTING_COMMANDS } from './company.ts';
 import type { World } from './disturbances.ts';
 import { drawOldProfiles } from './profiles.ts';
 import { findRestartWithOutage, type FollowerDesk, StepFollower } from './step-follower.ts';
-import { Story } from './story.ts';
+import type { Story } from './story.ts';
 import { PLAYED_DAYS, WEEK_DAYS } from './tasks.ts';
 
 const LEAST_WEEKS = 4;
@@ -20,18 +19,10 @@ const REVIEW = /^(violations|proposal review) /;
 const DECISION = /To switch the workload to protect mode anyway|runtime-enforcer policy (allow|set) /;
 
 export async function playOldCompany(seed: number): Promise<Story> {
-  const random = new SeededRandom(seed);
-  const story = new Story();
   const learning = seed % 3 === 0;
-  story.note(`learning is ${learning ? 'on' : 'off'}`);
-  const cluster = await MemoryCluster.start({ seed, learning, statusInterval: '30s' });
-  try {
-    const world: World = { cluster, story, random, applications: new Set(), debugCopies: [] };
-    await new OldCompany(world).play({ learning, acceptsOutages: seed % 2 === 0 });
-  } finally {
-    await cluster.stop();
-  }
-  return story;
+  return await playInCluster({ seed, random: new SeededRandom(seed), learning }, (world) =>
+    new OldCompany(world).play({ learning, acceptsOutages: seed % 2 === 0 }),
+  );
 }
 
 class OldCompany implements FollowerDesk {
@@ -152,7 +143,13 @@ class OldCompany implements FollowerDesk {
 
   async #namesDecision(row: ListedWorkload): Promise<boolean> {
     const { nextStep, note, kind, namespace, name } = row;
-    if (findRestartWithOutage(row) !== undefined || REVIEW.test(nextStep)) return true;
+    if (REVIEW.test(nextStep)) return true;
+    const restart = findRestartWithOutage(row);
+    if (restart !== undefined) {
+      // The outage is a decision only if it is real. A rolling update of a Deployment starts the new pod first.
+      const isRecreated = this.#all.some(({ profile }) => profile.isRecreated && profile.name === name);
+      return isRecreated || !restart.includes('rollout restart deployment/');
+    }
     // A run never gets as old as `--ready-after` asks, so it depends on the decision about a neighbour's violation.
     if ((kind === 'Job' || kind === 'Pod' || kind === 'SparkApplication') && note.includes(' would deny '))
       return true;
