@@ -66,6 +66,7 @@ const EXPECTED_OUTCOMES: Readonly<Record<Protection, readonly string[]>> = {
 describe('a replacement of the agent while containers start', () => {
   const cri = openCri();
   const pods: Pod[] = [];
+  const namespaces: string[] = [];
   const attempts: Attempt[] = [];
   const over = new AbortController();
   let busyPods: ReadonlyMap<Protection, Pod>;
@@ -98,6 +99,9 @@ describe('a replacement of the agent while containers start', () => {
     await Promise.allSettled(loops);
     for (const pod of pods) await removePod(cri, pod);
     await agent.signal('SIGTERM');
+    // A later file counts the policies of the whole cluster.
+    for (const namespace of namespaces)
+      await api.request({ method: 'DELETE', path: collectionPath(WORKLOAD_POLICIES, namespace) });
     await pool.close();
     ports.close();
     cri.close();
@@ -136,6 +140,7 @@ describe('a replacement of the agent while containers start', () => {
   }
 
   async function createPolicy(namespace: string, metadata: object, spec: object): Promise<void> {
+    namespaces.push(namespace);
     await api.request({
       method: 'POST',
       path: '/api/v1/namespaces',
