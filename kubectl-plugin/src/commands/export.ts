@@ -12,7 +12,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { ApiError } from '@runtime-enforcer/kube/api-error';
+import { ignoreApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { quoteFile } from '../base/input-file.ts';
 import { PluginError, UsageError, validValue } from '../base/plugin-error.ts';
@@ -76,10 +76,7 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   const podSpecOf =
     hasChoices || proposals.length === 0
       ? undefined
-      : await listPodSpecs(client, namespace).catch((error: unknown) => {
-          if (!(error instanceof ApiError)) throw error;
-          return undefined;
-        });
+      : await listPodSpecs(client, namespace).catch(ignoreApiError);
   const existing = new Set(policies.map(objectKey));
   const all = [...policies];
   for (const proposal of proposals) {

@@ -87,6 +87,14 @@ export function ignoreUnreadable(error: unknown): undefined {
   if (!isForbidden && !isNotFound(error)) throw error;
 }
 
+/**
+ * A handler for `.catch()` after a read whose result serves only a warning. It turns every error response of the API
+ * server into undefined, and rethrows other errors.
+ */
+export function ignoreApiError(error: unknown): undefined {
+  if (!(error instanceof ApiError)) throw error;
+}
+
 export function isRefusedConnection(error: unknown): boolean {
   return (
     error instanceof ConnectionError &&

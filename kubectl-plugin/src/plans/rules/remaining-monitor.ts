@@ -14,7 +14,7 @@ import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exc
 import { fromExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { ApiError } from '@runtime-enforcer/kube/api-error';
+import { ignoreApiError } from '@runtime-enforcer/kube/api-error';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeEnd } from '../../base/duration.ts';
 import { indentLine } from '../../base/line.ts';
@@ -77,11 +77,6 @@ async function listSubjects(
   const all = origin?.containers ?? [...writtenRules(policy.spec).keys()];
   const names = scope.container === undefined ? all : [scope.container];
   return names.map((container) => ({ container, workload, image: scope.image }));
-}
-
-/** The pods and workloads are read only for the warning, so an error from the API server must not fail the command. */
-function ignoreApiError(error: unknown): undefined {
-  if (!(error instanceof ApiError)) throw error;
 }
 
 /** Describes everything that keeps one container in monitor mode, beginning with the cause that takes precedence. */
