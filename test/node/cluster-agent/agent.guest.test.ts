@@ -321,7 +321,7 @@ describe('the agent in a cluster', () => {
     })();
     storm.catch(() => undefined);
     await eventually('the first agent reports the storm', async () =>
-      (await reportedOccurrences(PORTS.grpc, FORBIDDEN)) > 0 ? true : undefined,
+      (await reportedOccurrences(PORTS.grpc, 'storm', FORBIDDEN)) > 0 ? true : undefined,
     );
 
     const beforeHandover = agent.log.length;
@@ -342,7 +342,7 @@ describe('the agent in a cluster', () => {
         () =>
           `all ${denied} denials are reported, not ${reported}; the first agent's warnings: ${warnings()}`,
         async () => {
-          reported = await reportedOccurrences(OTHER_PORTS.grpc, FORBIDDEN);
+          reported = await reportedOccurrences(OTHER_PORTS.grpc, 'storm', FORBIDDEN);
           return reported >= denied ? true : undefined;
         },
       );

@@ -46,13 +46,18 @@ export async function reportedViolation(
   return found ?? assert.fail(`no violation with ${JSON.stringify(fields)} was reported`);
 }
 
-/** Sums the occurrences of a path over the agent's violation log. */
-export async function reportedOccurrences(port: number, executablePath: string): Promise<number> {
+/** Sums the occurrences of a path under one policy. The agent's log also has the violations of earlier test files. */
+export async function reportedOccurrences(
+  port: number,
+  policyName: string,
+  executablePath: string,
+): Promise<number> {
   let occurrences = 0;
   await withObserver(port, async (client) => {
     for await (const { entries, more } of violationPages(client)) {
       for (const { value, previousCount } of entries)
-        if (value.executablePath === executablePath) occurrences += value.occurrences - previousCount;
+        if (value.policyName === policyName && value.executablePath === executablePath)
+          occurrences += value.occurrences - previousCount;
       if (!more) return;
     }
   });
