@@ -296,7 +296,11 @@ export function needsRestart(judged: WorkloadCheck): boolean {
   return step.kind === 'restart';
 }
 
-function toProtectWords(policy: WorkloadPolicy, { workload, image, container }: PolicyException): string[] {
+/** Returns the arguments of the command `policy protect` for a workload, an image or a container of a policy. */
+export function toProtectWords(
+  policy: WorkloadPolicy,
+  { workload, image, container }: Pick<PolicyException, 'workload' | 'image' | 'container'>,
+): string[] {
   const words = ['policy', 'protect', policyOperand(policy)];
   if (workload !== undefined) words.push('--workload', workloadOperand(workload));
   if (image !== undefined) words.push('--image', image);

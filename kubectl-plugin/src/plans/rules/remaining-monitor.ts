@@ -23,12 +23,12 @@ import type { Warning } from '../../base/terminal.ts';
 import { anyPolicyOf } from '../../cluster/objects.ts';
 import { formatParagraphs, joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { shellWord } from '../../output/shell-word.ts';
-import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { monitorCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
 import { fetchCheckedContainers, findCovered } from '../../views/exceptions/exception-coverage.ts';
 import { readOrigins } from '../../views/exceptions/lasting-scope.ts';
 import { clusterScope } from '../protect/namespace-policy.ts';
+import { toProtectWords } from '../protect/readiness-steps.ts';
 import type { ChangedPolicy } from './exception-notes.ts';
 import type { RuleSource } from './rule-source.ts';
 
@@ -139,11 +139,6 @@ function findEndingCommand(policy: WorkloadPolicy, exception: PolicyException): 
   return `${pluginPrefix()} unprotect namespace ${namespace} --for 0`;
 }
 
-function protectCommand(policy: WorkloadPolicy, { workload, image, container }: ExceptionScope): string {
-  const words = [policyOperand(policy)];
-  if (workload !== undefined) words.push('--workload', workloadOperand(workload));
-  if (image !== undefined) words.push('--image', image);
-  if (container !== undefined) words.push('--container', container);
-  words.push('-n', policy.metadata.namespace);
-  return `${pluginPrefix()} policy protect ${words.map(shellWord).join(' ')}`;
+function protectCommand(policy: WorkloadPolicy, scope: ExceptionScope): string {
+  return `${pluginPrefix()} ${toProtectWords(policy, scope).map(shellWord).join(' ')}`;
 }

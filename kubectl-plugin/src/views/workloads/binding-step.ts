@@ -1,6 +1,7 @@
 // Suggests how to bind a workload whose policy exists but whose pods do not name it yet. `promote`, `workloads` and
 // `doctor` all print this advice.
-import { activeCondition, type Pod } from '../../base/kube-types.ts';
+import type { Pod } from '../../base/kube-types.ts';
+import { isReady, isTerminating } from '../../cluster/components.ts';
 import { describeCommittedLabel } from '../../cluster/git-managers.ts';
 import { ALL_PODS_STOP } from './rollout-progress.ts';
 import type { WorkloadPods } from './workload-pods.ts';
@@ -83,11 +84,9 @@ export function findReplacement(
   const [pod] = missed;
   if (pod === undefined) return undefined;
   const command = ['kubectl', 'delete', 'pod', pod.metadata.name, '-n', namespace];
-  if (pods.some((other) => other.metadata.name !== pod.metadata.name && isServing(other)))
+  if (
+    pods.some((other) => other.metadata.name !== pod.metadata.name && isReady(other) && !isTerminating(other))
+  )
     return { command, outage: undefined };
   return { command, outage: 'all pods stop, because the workload has no other pod that is ready' };
-}
-
-function isServing(pod: Pod): boolean {
-  return pod.metadata.deletionTimestamp === undefined && activeCondition(pod, 'Ready') !== undefined;
 }
