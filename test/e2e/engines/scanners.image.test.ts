@@ -18,6 +18,7 @@ const AGENT_SOURCES = {
   ...SOURCES,
   libbpf1: 'libbpf',
   libelf1t64: 'elfutils',
+  'libnanopb-dev': 'nanopb',
   libzstd1: 'libzstd',
   zlib1g: 'zlib',
 };

@@ -91,7 +91,9 @@ describe.each(NAMES)('the image of the %s', (name) => {
         .split('\n')
         .filter((path) => path !== '' && !/\/lib\/[^/]*-linux-gnu\//.test(path));
     const executable = find('-type', 'f', '-perm', '/111', '!', '-name', '*.node');
-    expect(executable.toSorted()).toEqual([`/usr/local/bin/${name}`, '/usr/local/bin/node'].toSorted());
+    const expected = [`/usr/local/bin/${name}`, '/usr/local/bin/node'];
+    if (name === 'agent') expected.push('/opt/runtime-enforcer/gate');
+    expect(executable.toSorted()).toEqual(expected.toSorted());
     expect(find('-perm', '/6000')).toEqual([]);
     expect(find('!', '-user', '0')).toEqual([]);
     expect(find('-perm', '-002', '!', '-type', 'l')).toEqual(['/tmp']);
@@ -173,7 +175,9 @@ it('builds all images and the addon for the other architecture', async () => {
       execFileSync('readelf', ['-h', join(root, path)], { encoding: 'utf8' });
     expect(architecture).toBe(other.name);
     expect(header('usr/local/bin/node')).toContain(other.elfMachine);
-    if (name === 'agent')
+    if (name === 'agent') {
       expect(header('opt/runtime-enforcer/enforcer_native.node')).toContain(other.elfMachine);
+      expect(header('opt/runtime-enforcer/gate')).toContain(other.elfMachine);
+    }
   }
 });
