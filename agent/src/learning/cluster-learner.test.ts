@@ -302,6 +302,23 @@ describe('learning into proposals', () => {
     expect(learner.state().pending).toBe(0);
   });
 
+  it('learns a path that did not fit when the workload restarts after a user has made space', async () => {
+    putDeployment(cluster, { pods: ['web-1', 'web-2'] });
+    await start();
+    const first = container('web-1');
+    learner.events(Array.from({ length: 100 }, (_, index) => learned(first, `/tmp/${index}`)));
+    await until('a full proposal', () => allowed().length === 100);
+    learner.events([learned(first, '/bin/server')]);
+    await drained();
+    expect(allowed()).not.toContain('/bin/server');
+
+    const rulesByContainer = { main: { executables: { allowed: ['/tmp/0'] } } };
+    cluster.put(WEB, { ...object(WEB), spec: { rulesByContainer } });
+    learner.events([learned(container('web-2'), '/bin/server')]);
+    await drained();
+    expect(allowed()).toEqual(['/tmp/0', '/bin/server']);
+  });
+
   it('learns a repeated exec again after its proposal was deleted', async () => {
     putDeployment(cluster);
     await start({ freshMs: 50 });

@@ -6,6 +6,7 @@
 // for each new container, and holds back the report of that container's first execs until then. If the proposal is
 // missing or has a new UID, the agent forgets the execs that it had recorded for the old proposal.
 
+import { isDeepStrictEqual } from 'node:util';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
 import { type LearnedPath, pathKey } from '@runtime-enforcer/api/learning/learned-paths';
@@ -329,6 +330,8 @@ export class ProposalWriter {
     const { added, refused, rules, uid } = update;
     this.#setUid(key, proposal, uid);
     proposal.confirmedUid = update.confirmedUid ?? proposal.confirmedUid;
+    // A user may have made space in the proposal, so the paths that did not fit get another attempt.
+    if (!isDeepStrictEqual(proposal.listed, rules)) proposal.refused.clear();
     proposal.listed = rules;
     proposal.isReadAwaited = false;
     proposal.readAtMs = performance.now();
