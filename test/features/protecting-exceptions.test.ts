@@ -41,3 +41,33 @@ it('protect cluster --restrict does not ask if no exception sets protect mode', 
   await cluster.run('protect cluster --restrict', { answer: 'n' });
   expect(web.exec(...shell('date'))).toBe('reported');
 });
+
+it.each([
+  ['protect', {}, 'add --mode protect to enforce the new rules at once'],
+  ['monitor', { mode: 'protect' }, 'enforced at once'],
+])(
+  'protect namespace --restrict stops if only a container gets the rule, in %s mode',
+  async (mode, own, text) => {
+    const cluster = await startCluster();
+    const web = await cluster.deploy('web');
+    await cluster.apply({
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      metadata: { name: 'only-images', namespace: 'shop' },
+      spec: {
+        mode,
+        binding: { allPods: true },
+        defaultRules: { executables: { imageFiles: 'All', shells: 'Deny' } },
+        rulesByContainer: { app: { ...own, executables: { imageFiles: 'All' } } },
+      },
+    });
+    await cluster.untilQuiet();
+    const { code, stderr } = await cluster.tryRun('protect namespace shop --restrict', { answer: 'n' });
+    expect([code, stderr]).toEqual([1, expect.stringContaining(text)]);
+    expect(web.exec(...shell('date'))).toBe('allowed');
+
+    await cluster.run('protect namespace shop --restrict --mode protect --yes');
+    expect(web.exec(...shell('date'))).toBe('denied');
+    await cluster.run('protect namespace shop --restrict', { answer: 'n' });
+  },
+);

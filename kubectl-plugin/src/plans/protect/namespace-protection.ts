@@ -1,6 +1,7 @@
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
+import { hasProtectMode, type RuleSpec } from '@runtime-enforcer/api/policy/binding';
 import { writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
+import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
 import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../../base/plugin-error.ts';
@@ -88,7 +89,10 @@ export function toNamespaceWrite(
       awaitPolicy(handle, { change }),
     );
   const isUntried =
-    previous !== undefined && !hasSettings(previous.spec.defaultRules?.executables ?? {}, additions);
+    previous !== undefined &&
+    Array.from(findOwnRules(previous.spec).values()).some(
+      (each) => !hasSettings(each.executables, additions),
+    );
   const wasDenying = previous?.spec.mode === 'protect';
   if (isUntried && wasDenying && mode === undefined) {
     throw new PluginError(
@@ -133,15 +137,17 @@ export function toNamespaceWrite(
   };
 }
 
-/**
- * Adds rules such as `shells: Deny` to a policy's `defaultRules`, and to each container that does not inherit from
- * `defaultRules`.
- */
+/** Returns a policy's `defaultRules`, and the rules of each container that does not inherit from `defaultRules`. */
+function findOwnRules(spec: RuleSpec): RulesByContainer {
+  return new Map(Array.from(writtenRules(spec)).filter(([, rules]) => rules.extendsDefault !== true));
+}
+
+/** Adds rules such as `shells: Deny` for all containers of a policy. */
 function withAdditions(object: KubeObject, additions: Settings | undefined): KubeObject {
   if (additions === undefined) return object;
   const changes: RuleChange[] = [];
-  for (const [container, { extendsDefault }] of writtenRules(policyOf(object).spec))
-    if (extendsDefault !== true) changes.push({ verb: 'allow', container, settings: additions });
+  for (const container of findOwnRules(policyOf(object).spec).keys())
+    changes.push({ verb: 'allow', container, settings: additions });
   return editPolicy(object, changes).object;
 }
 
