@@ -40,6 +40,7 @@ const COPY = `${policiesOf('shop')}/cluster-policy`;
 const IMAGES = { imageFiles: 'All', drift: 'Deny' };
 const MANAGED = 'managed by ClusterWorkloadPolicy "images"';
 const TENANT = { user: 'system:serviceaccount:shop:tenant' };
+const CONTROLLER = { user: 'system:serviceaccount:runtime-enforcer:runtime-enforcer-controller' };
 const POD = { containers: [{ name: 'app', image: 'app' }] };
 
 let plane: ControlPlane;
@@ -385,6 +386,36 @@ describe('while no controller runs', () => {
   ])('neither a tenant nor an administrator can %s', async (_, method, path, body) => {
     expect(await outcome(asTenant(method, path, body))).toContain(MANAGED);
     expect(await outcome(send(method, path, body))).toContain(MANAGED);
+  });
+
+  it('only a user who may change the cluster policy can delete acknowledged violations, and nothing else', async () => {
+    const path = `${COPY}/status`;
+    const now = '2027-01-01T00:00:00Z';
+    const violation = {
+      id: 0,
+      lastObservedTimestamp: now,
+      occurrences: 1,
+      podName: 'web',
+      containerName: 'app',
+      executablePath: '/bin/sh',
+      nodeName: 'node-0',
+      action: 'protect',
+    };
+    const stored = { acknowledgedViolations: [{ violation, reason: 'rotated', acknowledgedAt: now }] };
+    const copy = await read(COPY);
+    const body = { ...copy, status: { ...stored, phase: 'Ready' } };
+    expect(await outcome(directRequest(plane, { method: 'PUT', path, body, as: CONTROLLER }))).toBe('ok');
+
+    const cleared = { acknowledgedViolations: [] };
+    expect(await outcome(asTenant('PATCH', path, { status: cleared }))).toContain(MANAGED);
+    for (const status of [
+      { ...cleared, violationCount: 99 },
+      { ...cleared, phase: null },
+      { acknowledgedViolations: [{ ...stored.acknowledgedViolations[0], reason: 'forged' }] },
+    ])
+      expect(await outcome(send('PATCH', path, { status }))).toContain(MANAGED);
+    expect(await outcome(send('PATCH', path, { status: cleared }))).toBe('ok');
+    expect((await read(COPY))['status']).toMatchObject(cleared);
   });
 
   it('a tenant cannot set the label', async () => {

@@ -48,6 +48,10 @@ spec:
         annotations.all(key, annotations[?key] == variables.before.metadata.?annotations[?key])
         || (size(annotations) <= 400 && annotations.map(key, key == 'runtimeenforcer.kubewarden.io/temporary-exceptions'
         ? 0 : size(key) + size(bytes(string(annotations[key])))).sum() <= 120000))
+    - name: mayChangeClusterPolicy
+      expression: >-
+        authorizer.group('runtimeenforcer.kubewarden.io').resource('clusterworkloadpolicies')
+        .name(variables.before.metadata.labels['runtimeenforcer.kubewarden.io/cluster-policy']).check('update').allowed()
     # Break glass must work without a controller. A user who may change the cluster policy may copy its temporary exceptions.
     - name: isCopyOfExceptions
       expression: >-
@@ -57,8 +61,15 @@ spec:
         && ['labels', 'annotations'].all(f, [variables.before, variables.after].all(o, o.metadata[?f].orValue({}).all(key,
         key == 'runtimeenforcer.kubewarden.io/temporary-exceptions'
         || variables.after.metadata[?f][?key] == variables.before.metadata[?f][?key])))
-        && authorizer.group('runtimeenforcer.kubewarden.io').resource('clusterworkloadpolicies')
-        .name(variables.before.metadata.labels['runtimeenforcer.kubewarden.io/cluster-policy']).check('update').allowed()
+        && variables.mayChangeClusterPolicy
+    # Recorded arguments can contain a credential. A tenant must not delete those records, because they are evidence.
+    - name: isRemovalOfAcknowledged
+      expression: >-
+        request.?subResource.orValue('') == 'status'
+        && size(variables.after.?status.?acknowledgedViolations.orValue([])) == 0
+        && [variables.before, variables.after].all(o, o.?status.orValue({}).all(key,
+        key == 'acknowledgedViolations' || variables.after.?status[?key] == variables.before.?status[?key]))
+        && variables.mayChangeClusterPolicy
     # The namespace controller has this permission. A tenant must not remove the policy ahead of the pods.
     - name: isNamespaceDeletion
       expression: >-
@@ -69,7 +80,8 @@ spec:
       message: only the controller sets the label runtimeenforcer.kubewarden.io/cluster-policy, which marks the copies of a cluster policy. Remove the label
       reason: Forbidden
     - expression: >-
-        !variables.isManaged || variables.isAcknowledgement || variables.isCopyOfExceptions || variables.isNamespaceDeletion
+        !variables.isManaged || variables.isAcknowledgement || variables.isCopyOfExceptions
+        || variables.isRemovalOfAcknowledged || variables.isNamespaceDeletion
       messageExpression: >-
         'this policy is managed by ClusterWorkloadPolicy "'
         + variables.before.metadata.labels['runtimeenforcer.kubewarden.io/cluster-policy']
