@@ -19,6 +19,7 @@
 #define S_IFMT 0170000
 #define S_IFREG 0100000
 #define S_PRIVATE 0x200 /* internal to the kernel, as the file behind shared anonymous memory is */
+#define HUGETLBFS_MAGIC 0x958458f6
 #define O_ACCMODE 3
 #define OPEN_FOR_EXEC 0x20
 /* Set on the files that an overlay opens in its layers. FMODE_BACKING has no stable value. */
@@ -88,11 +89,29 @@ static __always_inline __u64 find_policies(struct found *found)
 	return flags << POLICY_FLAGS_SHIFT | (found->container->policy ? policy_of(found->container) : 0);
 }
 
-/* Devices and anonymous memory are not checked. */
-static __always_inline bool is_regular_file(struct inode *inode)
+/*
+ * Whether the file is the one behind anonymous huge pages, which a JVM uses for its code with
+ * -XX:+UseLargePages. That file lacks S_PRIVATE, has no directory, and is named "anon_hugepage". A memory
+ * file has no directory either, but the kernel begins its name with "memfd:".
+ */
+static __always_inline bool is_anonymous_huge_page(struct dentry *dentry)
 {
+	char initial = 0;
+
+	if (BPF_CORE_READ(dentry, d_inode, i_sb, s_magic) != HUGETLBFS_MAGIC ||
+	    BPF_CORE_READ(dentry, d_parent) != dentry)
+		return false;
+	bpf_probe_read_kernel(&initial, sizeof(initial), BPF_CORE_READ(dentry, d_name.name));
+	return initial == 'a';
+}
+
+/* Devices and anonymous memory are not checked. */
+static __always_inline bool is_regular_file(struct dentry *dentry)
+{
+	struct inode *inode = BPF_CORE_READ(dentry, d_inode);
+
 	return (BPF_CORE_READ(inode, i_mode) & S_IFMT) == S_IFREG &&
-	       !(BPF_CORE_READ(inode, i_flags) & S_PRIVATE);
+	       !(BPF_CORE_READ(inode, i_flags) & S_PRIVATE) && !is_anonymous_huge_page(dentry);
 }
 
 /* Reports the file in the buffer, unless it is the image's, or the runtime's in another mount namespace. */
@@ -117,7 +136,7 @@ static __always_inline int check_file(struct found *found, struct used_file used
 	struct dentry *dentry = BPF_CORE_READ(path, dentry);
 	struct settings *node = node_settings();
 
-	if (!found->container || !node || !is_regular_file(BPF_CORE_READ(dentry, d_inode)))
+	if (!found->container || !node || !is_regular_file(dentry))
 		return ALLOW;
 
 	struct scratch *scratch = take_scratch(attachment, found->slot, &scratch_id);

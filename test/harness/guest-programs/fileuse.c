@@ -8,6 +8,7 @@
  * memfd-late the same, but readable at first
  * jit        maps it shared and executable   jit-late   maps it shared, then makes it executable
  * anonymous  makes private and shared anonymous memory executable
+ * huge       does that with private huge pages   huge-memfd is like memfd, with huge pages
  * race       executes it in a loop, while a child overwrites it with /usr/bin/forbidden after COUNT
  * microseconds
  */
@@ -22,15 +23,19 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define BYTES 4096
+#define PAGE_BYTES 4096
+#define HUGE_PAGE_BYTES (2 << 20)
 #define EXECUTABLE (PROT_READ | PROT_EXEC)
+/* Without a reservation, the mapping succeeds although the machine has no huge pages. */
+#define HUGE_PAGES (MAP_PRIVATE | MAP_HUGETLB | MAP_NORESERVE)
 
 /* Maps with `first`, then changes the protection to `second` unless that is 0. Nonzero on failure. */
 static int map(int fd, int flags, int first, int second)
 {
-	void *memory = mmap(NULL, BYTES, first, flags, fd, 0);
+	size_t bytes = flags & MAP_HUGETLB ? HUGE_PAGE_BYTES : PAGE_BYTES;
+	void *memory = mmap(NULL, bytes, first, flags, fd, 0);
 
-	return memory == MAP_FAILED || (second && mprotect(memory, BYTES, second)) || munmap(memory, BYTES);
+	return memory == MAP_FAILED || (second && mprotect(memory, bytes, second)) || munmap(memory, bytes);
 }
 
 static int use(const char *mode, const char *path, int fd)
@@ -50,6 +55,11 @@ static int use(const char *mode, const char *path, int fd)
 	if (!strcmp(mode, "anonymous"))
 		return map(-1, MAP_PRIVATE | MAP_ANONYMOUS, EXECUTABLE, EXECUTABLE) ||
 		       map(-1, MAP_SHARED | MAP_ANONYMOUS, PROT_READ, EXECUTABLE);
+	if (!strcmp(mode, "huge"))
+		return map(-1, HUGE_PAGES | MAP_ANONYMOUS, EXECUTABLE, 0) ||
+		       map(-1, HUGE_PAGES | MAP_ANONYMOUS, PROT_READ, EXECUTABLE);
+	if (!strcmp(mode, "huge-memfd"))
+		return map(memfd_create(path, MFD_HUGETLB), HUGE_PAGES, EXECUTABLE, 0);
 	cannot_attempt(mode);
 }
 
@@ -88,7 +98,7 @@ int main(int count, char **arguments)
 	if (!strcmp(mode, "race"))
 		return race(path, number);
 
-	int is_memory = !strncmp(mode, "memfd", 5) || !strncmp(mode, "jit", 3);
+	int is_memory = !strncmp(mode, "memfd", 5) || !strncmp(mode, "jit", 3) || !strncmp(mode, "huge", 4);
 	int fd = is_memory ? memfd_create(path, 0) : open(path, O_RDONLY);
 
 	if (fd < 0 || (!strcmp(mode, "implied") && personality(READ_IMPLIES_EXEC) < 0))

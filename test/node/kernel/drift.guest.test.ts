@@ -190,6 +190,13 @@ for (const attachment of inScope(attachments())) {
       );
     });
 
+    it('takes anonymous huge pages for anonymous memory, but not a memory file with huge pages', async () => {
+      await apply(IMAGE_ONLY);
+      strictEqual(await use('huge', 'code'), 'ran');
+      strictEqual(await use('huge-memfd', 'anon_hugepage'), DENIED);
+      await kernel.event({ text: '/memfd:anon_hugepage', reason: 'Memfd', loadedAs: 'Library' });
+    });
+
     it('passes a shared mapping of a memory file, unless memoryFiles is written', async () => {
       const map = (): Promise<string[]> =>
         place.askAll(['jit', 'jit-late', 'memfd', 'memfd-late'].map((mode) => [FILE_USE, mode, 'code', '1']));
