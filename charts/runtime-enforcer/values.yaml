@@ -426,11 +426,11 @@ admission:
   # this feature, and required makes the installation fail. One of `auto`, `required`, `never`.
   autoBind: auto
   # Make the container runtime refuse to create the containers of a pod that has a policy while no agent is
-  # connected on that node. Otherwise only the gate holds such containers back. A container that the runtime
-  # has already created still starts, and runs unchecked until an agent connects. The setting covers only pods
-  # that are created afterwards. Static pods, pods on the host network, and pods in kube-system or in
-  # exemptNamespaces are covered only if their label names a policy. The setting needs
-  # MutatingAdmissionPolicies, and containerd 2.2 or CRI-O 1.35 with the NRI validator enabled.
+  # connected on that node. Without this setting, and for a container that is already created, only the gate
+  # holds the container back. The setting covers only pods that are created afterwards. Static pods, pods on
+  # the host network, and pods in kube-system or in exemptNamespaces are covered only if their label names a
+  # policy. The setting needs MutatingAdmissionPolicies, and containerd 2.2 or CRI-O 1.35 with the NRI
+  # validator enabled.
   requireNriPlugin: false
   # What happens when a new pod names a policy that does not exist. With warn, the API server creates the pod
   # and returns a warning, and by default the agent then prevents its containers from starting. With deny, the

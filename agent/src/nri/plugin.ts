@@ -159,7 +159,7 @@ export function createNriPlugin(options: NriPluginOptions): NriPlugin {
       reachedLast = reached;
       log[level](
         { err: reason, socketPath, backoffMs: backOffMs(backOff, failures, 1) },
-        'not connected to the container runtime; will retry. While no agent is connected, new containers start unchecked',
+        'not connected to the container runtime; will retry. While no agent is connected, new containers wait at the gate or start unchecked',
       );
       const waitMs = backOffMs(backOff, failures, Math.random());
       await delay(waitMs, undefined, { signal: stopping.signal }).catch(() => undefined);
