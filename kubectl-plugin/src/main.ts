@@ -16,6 +16,9 @@ const COMPLETE = '__complete';
 const WPGEN = /(?:^|[/\\])wpgen(?:[-.][^/\\]*)?$/i;
 const WPGEN_INTERRUPTED = 130;
 
+/** Aborted when a reader such as `head` has closed the pipe of standard output. */
+const outputClosed = new AbortController();
+
 /** Runs the plugin and returns its exit code. Commands and the API client are imported on demand, for a fast start. */
 async function main(args: readonly string[]): Promise<ExitCode> {
   const terminal = createTerminal();
@@ -46,7 +49,7 @@ function createContext(shared: Terminal, flags: KubeFlags, connections: Connecti
   return {
     terminal,
     flags,
-    interruption,
+    interruption: () => AbortSignal.any([interruption(), outputClosed.signal]),
     now: clusterNow,
     async connect() {
       const { connect } = await import('./cluster/connection.ts');
@@ -63,9 +66,11 @@ function interruption(): AbortSignal {
   return controller.signal;
 }
 
-// A reader such as `head` may close the pipe early. That is not a failure, so the plugin then exits with code 0.
+// A closed pipe ends only the commands that run until they are interrupted. Any other command must finish, or it would
+// leave its changes half done, and a failed check would lose its exit code.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  process.exit(error.code === 'EPIPE' ? EXIT_OK : 1);
+  if (error.code !== 'EPIPE') process.exit(1);
+  outputClosed.abort();
 });
 
 void main(process.argv.slice(2)).then((exitCode) => {

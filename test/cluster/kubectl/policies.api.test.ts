@@ -506,3 +506,22 @@ describe('violations', () => {
     expect(code).toBe(0);
   });
 });
+
+describe('a reader that closes the pipe early', () => {
+  const exitCodeOf = async (args: string) =>
+    (await shell.command(`{ kubectl runtime-enforcer ${args}; echo "exit $?" >&2; } | true`)).stderr;
+
+  it('does not change the exit code', async () => {
+    await cluster.policy('piped', { app: ['/a'] });
+    const file = join(shell.directory, 'piped.yaml');
+    await writeFile(file, (await shell.plugin('export piped')).stdout);
+    expect(await exitCodeOf(`policy diff -f ${file}`)).toMatch(/exit 0\n$/);
+    await shell.plugin('policy allow piped app /b');
+    expect(await exitCodeOf(`policy diff -f ${file}`)).toMatch(/exit 3\n$/);
+  });
+
+  it('ends a watch', async () => {
+    await cluster.policy('headed', { app: [] }, { status: violationStatus([violation(0, '/usr/bin/id')]) });
+    expect(await exitCodeOf('violations headed -w')).toMatch(/exit 0\n$/);
+  });
+});
