@@ -59,7 +59,8 @@ export function withGitWarnings(
 ): Connection {
   const { client } = connection;
   const managed = new Map<string, Stored>();
-  const warned = new Set<string>();
+  // A command can change an object twice. Each new spec gets a warning, so that the last file printed is complete.
+  const warnedSpecs = new Map<string, unknown>();
   const describeWrite = async (before: Stored, response: unknown, spec: unknown): Promise<Warning> => {
     const fate = describeFate(before, spec === undefined ? 'deleted' : 'changed');
     const warning = `${fate}. The change belongs in git`;
@@ -83,8 +84,10 @@ export function withGitWarnings(
     }
     const before = managed.get(path);
     const after = method === 'DELETE' ? undefined : recordOf(response)['spec'];
-    if (before === undefined || warned.has(path) || isDeepStrictEqual(before['spec'], after)) return response;
-    warned.add(path);
+    if (before === undefined) return response;
+    const known = warnedSpecs.has(path) ? warnedSpecs.get(path) : before['spec'];
+    if (isDeepStrictEqual(known, after)) return response;
+    warnedSpecs.set(path, after);
     writeNote(terminal, await describeWrite(before, response, after));
     return response;
   };

@@ -1,4 +1,5 @@
 // The texts of a shell on their way through real agents and the controller, whose room is limited.
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { startCluster } from '../../harness/memory-cluster/cluster.ts';
 
@@ -64,4 +65,30 @@ it('a learned policy runs the next file, and gives no shell to the program that 
   expect(web.exec(SHELL, shell('perl /opt/report.pl /data/2027-01-01.csv'))).toBe('allowed');
   expect(web.exec('/usr/bin/perl', { caller: SHELL })).toBe('allowed');
   expect(web.exec(SHELL, { ...shell('x; id'), caller: '/usr/bin/perl' })).toBe('reported');
+});
+
+it('prints a file to commit with the new exceptions of both the policy and its trial', async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.apply({
+    apiVersion: API_VERSION,
+    kind: 'ClusterWorkloadPolicy',
+    metadata: { name: 'only-images', annotations: { 'meta.helm.sh/release-name': 'policies' } },
+    spec: {
+      mode: 'protect',
+      executables: { allowed: [SHELL] },
+      trial: { executables: { shells: 'Deny', violationArguments: 'Record' } },
+    },
+  });
+  await cluster.untilQuiet();
+  web.exec('/usr/bin/uname');
+  web.exec(SHELL, shell('uptime'));
+  await cluster.untilQuiet();
+
+  const { stderr } = await cluster.tryRun(
+    'policy allow only-images --from-violations --workload deploy/web --yes',
+  );
+  const lastFile = stderr.split('commit this file:').at(-1);
+  expect(lastFile).toContain('- /usr/bin/uname');
+  expect(lastFile).toContain('- uptime');
 });
