@@ -182,6 +182,11 @@ describe('a denied dropped program', () => {
     ['/tmp/a b', {}, "-- cat '/proc/1/root/tmp/a b' > web-0.app.file"],
     ['/tmp/miner', user(1000), '--profile=restricted'],
     ['/tmp/miner', { ...user(1000), containers: [{ name: 'app', ...user(0) }] }, '--profile=general'],
+    [
+      '/tmp/miner',
+      { ...user(1000), containers: [], initContainers: [{ name: 'app', ...user(0) }] },
+      '--profile=general',
+    ],
     ['/tmp/miner', { shareProcessNamespace: true }, 'cannot read this file'],
     ['/tmp/miner', { hostPID: true }, 'cannot read this file'],
     ['/tmp/miner (deleted)', {}, 'cannot read this file'],

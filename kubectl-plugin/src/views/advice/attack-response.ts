@@ -73,7 +73,13 @@ export function adviseOnAttack(
 function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationRecord, pod?: Pod): Paragraph[] {
   const { podName, containerName, executablePath } = record;
   if (pod === undefined || isFinished(pod)) return [];
-  const { hostPID, shareProcessNamespace, securityContext, containers = [] } = pod.spec ?? {};
+  const {
+    hostPID,
+    shareProcessNamespace,
+    securityContext,
+    containers = [],
+    initContainers = [],
+  } = pod.spec ?? {};
   if (hostPID || shareProcessNamespace || WITHOUT_PATH.test(executablePath))
     return [{ text: `A debug container cannot read this file by its path. ${COPY_PAGE}` }];
   const obstacle = findCopyObstacle({ ...subjectOf(record, nowMs), labels: labelsOf(pod) }, policies);
@@ -87,7 +93,8 @@ function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationReco
   // The debug container runs as the user in the pod's `securityContext`. If that user is not root, and the attacked
   // container runs as the same user, reading the file needs no capability. The profile `restricted` is then enough,
   // which every level of Pod Security admits. The copy can still fail if the two containers have different group IDs.
-  const ownUser = containers.find(({ name }) => name === containerName)?.securityContext?.runAsUser;
+  const container = [...containers, ...initContainers].find(({ name }) => name === containerName);
+  const ownUser = container?.securityContext?.runAsUser;
   const podUser = securityContext?.runAsUser;
   const profile = podUser && podUser === (ownUser ?? podUser) ? 'restricted' : 'general';
   const kubectl = (...words: string[]) => toCommand(policy.metadata.namespace, words);
