@@ -16,7 +16,7 @@ const COMPLETE = '__complete';
 const WPGEN = /(?:^|[/\\])wpgen(?:[-.][^/\\]*)?$/i;
 const WPGEN_INTERRUPTED = 130;
 
-/** Aborted when a reader such as `head` has closed the pipe of standard output. */
+/** Aborted when a reader such as `head` has closed the pipe of standard output or standard error. */
 const outputClosed = new AbortController();
 
 /** Runs the plugin and returns its exit code. Commands and the API client are imported on demand, for a fast start. */
@@ -68,10 +68,12 @@ function interruption(): AbortSignal {
 
 // A closed pipe ends only the commands that run until they are interrupted. Any other command must finish, or it would
 // leave its changes half done, and a failed check would lose its exit code.
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code !== 'EPIPE') process.exit(1);
-  outputClosed.abort();
-});
+for (const stream of [process.stdout, process.stderr]) {
+  stream.on('error', (error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EPIPE') process.exit(1);
+    outputClosed.abort();
+  });
+}
 
 void main(process.argv.slice(2)).then((exitCode) => {
   process.exitCode = exitCode;

@@ -84,9 +84,8 @@ export function withGitWarnings(
     }
     const before = managed.get(path);
     const after = method === 'DELETE' ? undefined : recordOf(response)['spec'];
-    if (before === undefined) return response;
-    const known = warnedSpecs.has(path) ? warnedSpecs.get(path) : before['spec'];
-    if (isDeepStrictEqual(known, after)) return response;
+    if (before === undefined || isDeepStrictEqual(before['spec'], after)) return response;
+    if (warnedSpecs.has(path) && isDeepStrictEqual(warnedSpecs.get(path), after)) return response;
     warnedSpecs.set(path, after);
     writeNote(terminal, await describeWrite(before, response, after));
     return response;

@@ -513,11 +513,13 @@ describe('a reader that closes the pipe early', () => {
 
   it('does not change the exit code', async () => {
     await cluster.policy('piped', { app: ['/a'] });
+    expect(await exitCodeOf('export piped')).toMatch(/exit 0\n$/);
+
     const file = join(shell.directory, 'piped.yaml');
     await writeFile(file, (await shell.plugin('export piped')).stdout);
-    expect(await exitCodeOf(`policy diff -f ${file}`)).toMatch(/exit 0\n$/);
     await shell.plugin('policy allow piped app /b');
     expect(await exitCodeOf(`policy diff -f ${file}`)).toMatch(/exit 3\n$/);
+    expect(await exitCodeOf(`policy diff -f ${file} 2>&1`)).toBe('exit 3\n');
   });
 
   it('ends a watch', async () => {
