@@ -1,5 +1,5 @@
 # The values for production that suit every cluster. The guide "Run in production" (docs/guides/production.md)
-# explains them, and lists the values that you must adapt to your cluster.
+# uses them, and lists the values that you must adapt to your cluster.
 agent:
   # The default error, EPERM, can end a Node.js server.
   denialError: EACCES

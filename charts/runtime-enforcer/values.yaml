@@ -22,7 +22,8 @@ imagePullSecrets: []
 # Additional labels for the objects and pods of this chart. This value has the same effect as common.labels.
 commonLabels: {}
 
-# Additional annotations for the objects of this chart. This value has the same effect as common.annotations.
+# Additional annotations for the objects of this chart, except the CRDs. This value has the same effect as
+# common.annotations.
 commonAnnotations: {}
 
 # Custom kinds of workload whose pods are learned and can be bound to a policy, such as Argo Rollouts. Each
