@@ -5,7 +5,7 @@ const INTRODUCTION = `This page describes every field of the three resources. \`
 example, see [a complete policy](exec-decision.md#a-complete-policy).
 
 [Concepts](../start/concepts.md) explains the terms, and the page on [status](status.md) explains what the controller
-writes. To find out which release added a field, see [upgrades](../operate/upgrade.md#new-fields).
+writes. The page on [upgrades](../operate/upgrade.md#new-fields) lists the fields that the previous release lacks.
 
 In a heading, \`*\` stands for any key of a map, and \`[]\` stands for any item of a list.`;
 
