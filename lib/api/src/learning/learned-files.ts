@@ -176,9 +176,18 @@ export function msAfterStart(
   const seenMs = Date.parse(firstSeen);
   const starts = observations
     .filter(({ firstProcess }) => firstProcess === true)
-    .flatMap((each) => [Date.parse(each.firstSeen), Date.parse(each.lastSeen)]);
+    .flatMap(listStartTimes)
+    .map(Date.parse);
   const beginningMs = Math.min(...observations.map((each) => Date.parse(each.firstSeen)));
   return seenMs - Math.max(beginningMs, ...starts.filter((startMs) => startMs <= seenMs));
+}
+
+/**
+ * Returns the times at which a program started its container. If the program has several callers, its last exec need
+ * not have been a start. For example, an injected command can run in the shell that is also the entrypoint.
+ */
+function listStartTimes({ firstSeen, lastSeen, callers = [] }: Observation): string[] {
+  return new Set(callers.map(({ caller }) => caller)).size > 1 ? [firstSeen] : [firstSeen, lastSeen];
 }
 
 /**
