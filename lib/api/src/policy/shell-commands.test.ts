@@ -211,6 +211,7 @@ describe('allowedShellCommands', () => {
   it.each([
     ['git log {}', 'limited'],
     ['wal-g wal-push {}{}', 'limited'],
+    ['PGPASSWORD={}{} pg_dump shop', 'limited'],
     ['git log {}{}', 'allowed'],
     [`git log '{}'`, 'allowed'],
     ['exec bash', 'allowed'],
