@@ -345,6 +345,13 @@ RUNTIME_ENFORCER_SUITE=handover npm test -- cluster-agent:
   protected containers of an upgrade and a rollback: { started: 20, denied: 20 }
   unprotected containers of an upgrade and a rollback: { started: 9, ran: 9 }
 
+# `attempts` and `ran` count the forbidden execs of a running container. `started` counts the new containers.
+RUNTIME_ENFORCER_SUITE=failed-upgrades npm test -- faults:
+  the new agent exits at once: { attempts: 2764, ran: 0, started: 7, unchecked: 0 }
+  the new agent runs out of memory: { attempts: 3077, ran: 0, started: 7, unchecked: 0 }
+  the new agent never becomes ready: { attempts: 6433, ran: 0, started: 7, unchecked: 0 }
+  the new agent is replaced by a second upgrade: { attempts: 1861, ran: 0, started: 5, unchecked: 0 }
+
 RUNTIME_ENFORCER_SUITE=slow-stop npm test -- faults:
   short pods beside a stopping pod: { ran: 42, slowest_s: 10, unchecked: 0 }
 
