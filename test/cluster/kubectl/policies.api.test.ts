@@ -512,12 +512,12 @@ describe('a reader that closes the pipe early', () => {
     (await shell.command(`{ kubectl runtime-enforcer ${args}; echo "exit $?" >&2; } | true`)).stderr;
 
   it('does not change the exit code', async () => {
-    await cluster.policy('piped', { app: ['/a'] });
-    expect(await exitCodeOf('export piped')).toMatch(/exit 0\n$/);
+    await cluster.policy('cut-off', { app: ['/a'] });
+    expect(await exitCodeOf('export cut-off')).toMatch(/exit 0\n$/);
 
-    const file = join(shell.directory, 'piped.yaml');
-    await writeFile(file, (await shell.plugin('export piped')).stdout);
-    await shell.plugin('policy allow piped app /b');
+    const file = join(shell.directory, 'cut-off.yaml');
+    await writeFile(file, (await shell.plugin('export cut-off')).stdout);
+    await shell.plugin('policy allow cut-off app /b');
     expect(await exitCodeOf(`policy diff -f ${file}`)).toMatch(/exit 3\n$/);
     expect(await exitCodeOf(`policy diff -f ${file} 2>&1`)).toBe('exit 3\n');
   });
