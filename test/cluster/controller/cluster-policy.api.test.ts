@@ -33,6 +33,7 @@ import {
 } from '../../harness/controller/simulated-agents.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
+import { violation } from '../../harness/plugin/cluster-contents.ts';
 import { type DirectAnswer, directRequest, tableOf } from './direct-request.ts';
 
 const CLUSTER_POLICIES = `/apis/${API_VERSION}/clusterworkloadpolicies`;
@@ -390,20 +391,13 @@ describe('while no controller runs', () => {
 
   it('only a user who may change the cluster policy can delete acknowledged violations, and nothing else', async () => {
     const path = `${COPY}/status`;
-    const now = '2027-01-01T00:00:00Z';
-    const violation = {
-      id: 0,
-      lastObservedTimestamp: now,
-      occurrences: 1,
-      podName: 'web',
-      containerName: 'app',
-      executablePath: '/bin/sh',
-      nodeName: 'node-0',
-      action: 'protect',
+    const record = {
+      violation: violation(0, '/bin/sh'),
+      reason: 'rotated',
+      acknowledgedAt: '2027-01-01T00:00:00Z',
     };
-    const stored = { acknowledgedViolations: [{ violation, reason: 'rotated', acknowledgedAt: now }] };
     const copy = await read(COPY);
-    const body = { ...copy, status: { ...stored, phase: 'Ready' } };
+    const body = { ...copy, status: { acknowledgedViolations: [record], phase: 'Ready' } };
     expect(await outcome(directRequest(plane, { method: 'PUT', path, body, as: CONTROLLER }))).toBe('ok');
 
     const cleared = { acknowledgedViolations: [] };
@@ -411,7 +405,7 @@ describe('while no controller runs', () => {
     for (const status of [
       { ...cleared, violationCount: 99 },
       { ...cleared, phase: null },
-      { acknowledgedViolations: [{ ...stored.acknowledgedViolations[0], reason: 'forged' }] },
+      { acknowledgedViolations: [{ ...record, reason: 'forged' }] },
     ])
       expect(await outcome(send('PATCH', path, { status }))).toContain(MANAGED);
     expect(await outcome(send('PATCH', path, { status: cleared }))).toBe('ok');
