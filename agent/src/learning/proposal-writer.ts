@@ -330,7 +330,8 @@ export class ProposalWriter {
     const { added, refused, rules, uid } = update;
     this.#setUid(key, proposal, uid);
     proposal.confirmedUid = update.confirmedUid ?? proposal.confirmedUid;
-    // A user may have made space in the proposal, so the paths that did not fit get another attempt.
+    // If the proposal's allow-lists have changed, a user may have made space in them. So forget which paths did not
+    // fit, or a restart of the workload could not add those paths.
     if (!isDeepStrictEqual(proposal.listed, rules)) proposal.refused.clear();
     proposal.listed = rules;
     proposal.isReadAwaited = false;

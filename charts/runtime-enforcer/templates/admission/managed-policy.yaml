@@ -62,7 +62,8 @@ spec:
         key == 'runtimeenforcer.kubewarden.io/temporary-exceptions'
         || variables.after.metadata[?f][?key] == variables.before.metadata[?f][?key])))
         && variables.mayChangeClusterPolicy
-    # Recorded arguments can contain a credential. A tenant must not delete those records, because they are evidence.
+    # The arguments of an acknowledged violation can contain a credential, so a user who may change the cluster policy
+    # may delete the acknowledged violations. A tenant must not delete them, because they are evidence.
     - name: isRemovalOfAcknowledged
       expression: >-
         request.?subResource.orValue('') == 'status'
