@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createNriPlugin } from './plugin.ts';
 import type { NriContainer, NriPodSandbox } from './messages.ts';
 import {
@@ -378,10 +378,13 @@ describe('the connection', () => {
     await refused;
 
     const entered = Promise.withResolvers<undefined>();
+    const answer = Promise.withResolvers<undefined>();
+    // Test files share a process. A call that never ends would delay `nextTurn` in all later files.
+    onTestFinished(() => answer.resolve(undefined));
     const { plugin, seen } = await connectPlugin({
       startContainer() {
         entered.resolve(undefined);
-        return new Promise(() => undefined);
+        return answer.promise;
       },
     });
     const call = expect(seen.startContainer(pod, container)).rejects.toThrow();
