@@ -175,6 +175,18 @@ it("knows the workload of a deleted pod from its violation, and so the pod's exc
   expect((await cluster.run('explain web-0 /tmp/miner')).stdout).toMatch(/^Runs: /);
 });
 
+it.each(['Rollout', 'rollout', 'rollouts.argoproj.io'])('explains a deleted %s', async (type) => {
+  const cluster = createShop({ violations: [record(0, '/usr/bin/id', { workloadKind: 'Rollout' })] });
+  const ownerReferences = [
+    { apiVersion: 'argoproj.io/v1alpha1', kind: 'Rollout', name: 'cart', controller: true },
+  ];
+  cluster.put(PODS, { metadata: { name: 'cart-0', ownerReferences }, spec: { containers: CONTAINERS } });
+  cluster.remove(PODS, 'web-0');
+  const { code, stderr } = await cluster.run(`explain ${type}/web /usr/bin/id`);
+  expect([code, stderr]).toEqual([3, expect.stringContaining(`${type}/web no longer exists`)]);
+  expect((await cluster.run(`explain ${type}/other /usr/bin/id`)).stderr).toContain('not found');
+});
+
 describe('a denied dropped program', () => {
   const user = (runAsUser: number) => ({ securityContext: { runAsUser } });
   it.each<[string, object, string]>([

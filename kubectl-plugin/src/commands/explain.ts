@@ -52,7 +52,7 @@ import {
   policyOf,
   UNREADABLE_REMEDY,
 } from '../cluster/objects.ts';
-import { containerNames, findBuiltInWorkload, splitTypeAndName } from '../cluster/workloads.ts';
+import { containerNames, splitTypeAndName } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findSelectedExclusion, uncheckedReason } from '../views/pods/pod-protection.ts';
 import { findInitFilling, mountOf } from '../views/pods/pod-volumes.ts';
@@ -73,7 +73,7 @@ import {
   toBranches,
 } from '../views/advice/next-steps.ts';
 import { describeDebugAccess, adviseNow } from '../views/advice/violation-remedies.ts';
-import { findWorkloadPod } from '../views/workloads/workload-names.ts';
+import { findWorkloadPod, resolveWorkload } from '../views/workloads/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
 import { withImageReasons } from '../views/exceptions/lasting-scope.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
@@ -390,10 +390,9 @@ function parseSubject(operand: string) {
         return { pod, podWorkload, workload: podWorkload };
       } catch (error) {
         if (!(error instanceof PluginError)) throw error;
-        const { type, name } = splitTypeAndName(operand);
-        const workload = { kind: findBuiltInWorkload(type)?.kind ?? type, name };
+        const workload = await resolveWorkload(operand, () => Promise.resolve(connection));
         const isOwn = (each: ViolationRecord) =>
-          each.workloadKind === workload.kind && each.workloadName === name;
+          each.workloadKind === workload.kind && each.workloadName === workload.name;
         const pod = await recallPod(connection, operand, isOwn, note);
         if (pod === undefined) throw error;
         return { pod, workload };
