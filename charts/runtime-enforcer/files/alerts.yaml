@@ -614,12 +614,14 @@ groups:
             late or were discarded. The API server may be rejecting or delaying its status updates. To see the error, run:
             kubectl -n RELEASE-NAMESPACE logs -l app.kubernetes.io/component=controller
       # Fires when the remaining lifetime is under a quarter of its six-day maximum: in the last quarter of a short
-      # lifetime, or the last two days of a long one.
+      # lifetime, or the last two days of a long one. The maximum ignores remaining lifetimes of eight days or more, or
+      # a switch from a long lifetime to a much shorter one would fire the alert.
       - alert: RuntimeEnforcerCertificateEnding
         expr: |
           min by (cluster, certificate, node, pod) (runtime_enforcer_certificate_end_timestamp_seconds - time())
           < on (cluster, certificate, node) group_left
-          max by (cluster, certificate, node) (max_over_time((runtime_enforcer_certificate_end_timestamp_seconds - time())[6d:1h])) / 4
+          max by (cluster, certificate, node) (max_over_time((runtime_enforcer_certificate_end_timestamp_seconds - time() < 8 * 86400)[6d:1h])) / 4
+          or min by (cluster, certificate, node, pod) (runtime_enforcer_certificate_end_timestamp_seconds - time()) < 0
         for: 15m
         keep_firing_for: 5m
         labels:

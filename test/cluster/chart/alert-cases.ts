@@ -512,6 +512,23 @@ export const ALERT_CASES: readonly AlertCase[] = [
     ],
   },
   {
+    // A certificate for a year is replaced by one with a much shorter lifetime.
+    alert: 'RuntimeEnforcerCertificateEnding',
+    atMinute: 1_200,
+    fires: { [certificate]: `${365 * DAY_SECONDS}+0x90 ${DAY_SECONDS}+0x1120` },
+    quiet: [
+      { [certificate]: `${365 * DAY_SECONDS}+0x90 ${60 * DAY_SECONDS}+0x1120` },
+      { [certificate]: `${365 * DAY_SECONDS}+0x600 ${1.5 * DAY_SECONDS}+0x610` },
+    ],
+  },
+  {
+    // A certificate for a year goes missing.
+    alert: 'RuntimeEnforcerCertificateEnding',
+    atMinute: 90,
+    fires: { [certificate]: `${365 * DAY_SECONDS}+0x70 0+0x30` },
+    quiet: [{ [certificate]: `${365 * DAY_SECONDS}+0x100` }],
+  },
+  {
     alert: 'RuntimeEnforcerViolationMetricsMissing',
     atMinute: 12,
     fires: { [SYNCED]: '0' },
