@@ -24,7 +24,7 @@ const TOOL_MANAGERS: readonly unknown[] = [
   TERRAFORM_MANAGER,
 ];
 /** The field manager of `kubectl apply --server-side`. */
-const KUBECTL_MANAGER = 'kubectl';
+export const KUBECTL_MANAGER = 'kubectl';
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 /**
  * The size above which a spec may not fit into the annotation of a client-side apply. The API server allows 256 KiB for

@@ -11,7 +11,7 @@ import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
 import { indentLine, toVerbatimLines, type Verbatim } from '../base/line.ts';
 import { type Terminal, type Warning, writeNote } from '../base/terminal.ts';
-import { findApplier, hasApplyRecord, isAppliedByTerraform } from './applied-fields.ts';
+import { findApplier, hasApplyRecord, isAppliedByTerraform, KUBECTL_MANAGER } from './applied-fields.ts';
 import type { Connection } from './connection.ts';
 import { findBuiltInWorkload, templatePolicy } from './workloads.ts';
 
@@ -127,7 +127,7 @@ function describeFate(object: Stored, write: 'changed' | 'deleted'): string {
     return `Terraform manages ${title}, and "terraform plan" may not notice this change, so the change can stay; "policy diff" shows it`;
   if (tool === undefined)
     return `${title} is applied from a file, and the next apply of that file undoes this change`;
-  if (tool === 'Helm' && write === 'changed' && POLICY_KINDS.has(object.kind) && !hasApplyRecord(object))
+  if (tool === 'Helm' && write === 'changed' && POLICY_KINDS.has(object.kind) && isOfHelm3(object))
     return `Helm manages ${title}, and this change stays until the chart changes that field`;
   return `${tool} manages ${title} and can undo this change`;
 }
@@ -143,9 +143,14 @@ export function findTool({
   )?.tool;
 }
 
-/** Returns whether Helm installed the object, either directly or on behalf of Flux. */
-export function isOfHelm({ metadata }: Stored): boolean {
-  return metadata.annotations?.['meta.helm.sh/release-name'] !== undefined;
+/**
+ * Returns whether Helm, run directly or by Flux, manages the policy without a server-side apply, as Helm 3 does. If
+ * Helm has adopted the policy from `kubectl apply`, the records of that apply remain, but Helm does not use them.
+ */
+export function isOfHelm3(policy: Stored): boolean {
+  if (policy.metadata.annotations?.['meta.helm.sh/release-name'] === undefined) return false;
+  if (findTool(policy) === 'Argo CD') return !hasApplyRecord(policy);
+  return (findApplier(policy)?.manager ?? KUBECTL_MANAGER) === KUBECTL_MANAGER;
 }
 
 /**

@@ -178,6 +178,35 @@ describe('an adoption', () => {
     expect(stdout).toMatch(/^apiVersion: .*shellCallers:.*shells: Deny\n/s);
     expect(stdout).not.toMatch(/trial|helm/);
   });
+
+  const appliedBy = (manager: string) => [
+    { manager, operation: 'Apply', fieldsV1: { 'f:spec': { 'f:executables': {} } } },
+  ];
+  const LAST_APPLIED = {
+    'kubectl.kubernetes.io/last-applied-configuration':
+      '{"kind":"ClusterWorkloadPolicy","spec":{"executables":{"imageFiles":"All"}}}',
+  };
+  it.each([
+    ['Helm 3 has adopted from kubectl apply', LAST_APPLIED, [], undefined],
+    ['Helm 3 has adopted from kubectl apply --server-side', {}, appliedBy('kubectl'), undefined],
+    ['Helm 4 has adopted from kubectl apply', LAST_APPLIED, appliedBy('helm'), 'Deny'],
+    ['Argo CD has adopted from Helm', { ...LAST_APPLIED, 'argocd.argoproj.io/tracking-id': 'a' }, [], 'Deny'],
+  ])(
+    'decides by the current tool whether to write a policy that %s',
+    async (_, marks, managedFields, shells) => {
+      const trial = {
+        executables: SHELLS,
+        exceptions: [{ ...WEB, executables: { shellCallers: ['/app'] } }],
+      };
+      const metadata = { annotations: { 'meta.helm.sh/release-name': 'policies', ...marks }, managedFields };
+      const { cluster, spec } = createScene({ trial }, { metadata });
+      const { stderr } = await cluster.run(ADOPT);
+      expect([spec().executables.shells, stderr.includes('could keep these rules')]).toEqual([
+        shells,
+        !shells,
+      ]);
+    },
+  );
 });
 
 describe('without a controller', () => {

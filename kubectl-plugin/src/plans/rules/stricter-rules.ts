@@ -11,7 +11,7 @@ import {
   hasApplyRecord,
   withLastApplied,
 } from '../../cluster/applied-fields.ts';
-import { findTool, isOfHelm, toFileLines } from '../../cluster/git-managers.ts';
+import { findTool, isOfHelm3, toFileLines } from '../../cluster/git-managers.ts';
 import type { ObjectHandle } from '../../cluster/objects.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { Plan } from '../plan.ts';
@@ -71,10 +71,9 @@ export function describeNextApply(
 }
 
 /**
- * Guards a policy that Helm manages. A later `helm upgrade` could keep newly added rules or protect mode, but remove
- * the exceptions that workloads need under them. If a change tightens the policy and edits its exceptions, and the
- * policy has no record of an apply, returns a plan that only prints the changed policy and fails. Otherwise returns
- * undefined.
+ * Guards a policy that Helm 3 manages. A later `helm upgrade` could keep newly added rules or protect mode, but remove
+ * the exceptions that workloads need under them. If a change tightens the policy and edits its exceptions, returns a
+ * plan that only prints the changed policy and fails. Otherwise returns undefined.
  */
 export async function planRefusalForHelm(
   { title }: ObjectHandle,
@@ -86,7 +85,7 @@ export async function planRefusalForHelm(
   const beginsToDeny = previous['mode'] !== 'protect' && next['mode'] === 'protect';
   const addsBoth =
     (addsRules || beginsToDeny) && !isDeepStrictEqual(previous['exceptions'], next['exceptions']);
-  if (!addsBoth || !isOfHelm(before) || hasApplyRecord(before)) return undefined;
+  if (!addsBoth || !isOfHelm3(before)) return undefined;
   const risk = addsRules
     ? 'these rules and remove their exceptions'
     : 'protect mode and remove the new exceptions';
