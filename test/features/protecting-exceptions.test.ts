@@ -42,26 +42,32 @@ it('protect cluster --restrict does not ask if no exception sets protect mode', 
   expect(web.exec(...shell('date'))).toBe('reported');
 });
 
+/** Starts a workload whose container has its own rules, which lack the `shells: Deny` of `defaultRules`. */
+async function startWithOwnRules(mode: string, own: object) {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.apply({
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { name: 'only-images', namespace: 'shop' },
+    spec: {
+      mode,
+      binding: { allPods: true },
+      defaultRules: { executables: { imageFiles: 'All', shells: 'Deny' } },
+      rulesByContainer: { app: { ...own, executables: { imageFiles: 'All' } } },
+    },
+  });
+  await cluster.untilQuiet();
+  return { cluster, web };
+}
+
 it.each([
   ['protect', {}, 'add --mode protect to enforce the new rules at once'],
   ['monitor', { mode: 'protect' }, 'enforced at once'],
 ])(
   'protect namespace --restrict stops if only a container gets the rule, in %s mode',
   async (mode, own, text) => {
-    const cluster = await startCluster();
-    const web = await cluster.deploy('web');
-    await cluster.apply({
-      apiVersion: API_VERSION,
-      kind: 'WorkloadPolicy',
-      metadata: { name: 'only-images', namespace: 'shop' },
-      spec: {
-        mode,
-        binding: { allPods: true },
-        defaultRules: { executables: { imageFiles: 'All', shells: 'Deny' } },
-        rulesByContainer: { app: { ...own, executables: { imageFiles: 'All' } } },
-      },
-    });
-    await cluster.untilQuiet();
+    const { cluster, web } = await startWithOwnRules(mode, own);
     const { code, stderr } = await cluster.tryRun('protect namespace shop --restrict', { answer: 'n' });
     expect([code, stderr]).toEqual([1, expect.stringContaining(text)]);
     expect(web.exec(...shell('date'))).toBe('allowed');
@@ -71,3 +77,9 @@ it.each([
     await cluster.run('protect namespace shop --restrict', { answer: 'n' });
   },
 );
+
+it('protect namespace --restrict needs no --mode if the only container that gets the rule monitors', async () => {
+  const { cluster, web } = await startWithOwnRules('protect', { mode: 'monitor' });
+  await cluster.run('protect namespace shop --restrict --yes');
+  expect(web.exec(...shell('date'))).toBe('reported');
+});

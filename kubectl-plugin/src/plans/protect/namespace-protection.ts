@@ -3,6 +3,7 @@ import { hasProtectMode, type RuleSpec } from '@runtime-enforcer/api/policy/bind
 import { writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
 import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -88,13 +89,12 @@ export function toNamespaceWrite(
     return toBlindProtection(handle, existing, previous.unreadable.cause, (change) =>
       awaitPolicy(handle, { change }),
     );
-  const isUntried =
-    previous !== undefined &&
-    Array.from(findOwnRules(previous.spec).values()).some(
-      (each) => !hasSettings(each.executables, additions),
-    );
+  const untried = Array.from(previous ? findOwnRules(previous.spec) : [])
+    .filter(([, rules]) => !hasSettings(rules.executables, additions))
+    .map(([container]) => container);
+  const isUntried = untried.length > 0;
   const wasDenying = previous?.spec.mode === 'protect';
-  if (isUntried && wasDenying && mode === undefined) {
+  if (wasDenying && mode === undefined && untried.some((each) => !staysInMonitorMode(previous.spec, each))) {
     throw new PluginError(
       `${handle.title} is in "protect" mode, so the new rules would deny programs at once. Only a cluster policy can test new rules in a trial first`,
       'add --mode protect to enforce the new rules at once, or --mode monitor to switch the whole policy to monitor mode first',
@@ -140,6 +140,16 @@ export function toNamespaceWrite(
 /** Returns a policy's `defaultRules`, and the rules of each container that does not inherit from `defaultRules`. */
 function findOwnRules(spec: RuleSpec): RulesByContainer {
   return new Map(Array.from(writtenRules(spec)).filter(([, rules]) => rules.extendsDefault !== true));
+}
+
+/** Returns whether a container's own rules set monitor mode, and no exception can override that. */
+function staysInMonitorMode(
+  { rulesByContainer, exceptions = [] }: WorkloadPolicySpec,
+  container: string,
+): boolean {
+  return (
+    rulesByContainer.get(container)?.mode === 'monitor' && exceptions.every(({ mode }) => mode !== 'protect')
+  );
 }
 
 /** Adds rules such as `shells: Deny` for all containers of a policy. */
