@@ -178,12 +178,11 @@ async function resolveViolations(
   const { container, workload, scope } = choice;
   const isScopeGiven = (scope ?? workload) !== undefined;
   const { namespace } = policy.metadata;
-  const known =
-    choice.place === '--from-violations' ? await withVolumeStates(client, namespace, records) : records;
+  const stored = { records, policies: await listNeighbours(client, policy) };
+  const { records: known, policies } =
+    choice.place === '--from-violations' ? await withVolumeStates(client, namespace, stored) : stored;
   const execs = isScopeGiven ? known : await withImageReasons(client, namespace, known);
-  const steps = adviseNow(policy, await listNeighbours(client, policy), execs).filter(
-    (step) => !step.isAllowed,
-  );
+  const steps = adviseNow(policy, policies, execs).filter((step) => !step.isAllowed);
   const outcomes = steps.map((step) => toOutcome(step, choice));
   const needs = outcomes.flatMap(({ step, applied }): Need | [] =>
     applied === undefined

@@ -2,7 +2,7 @@ import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { PODS, POLICIES } from '../../cluster/objects.ts';
 import { WORKLOADS } from '../../cluster/workloads.ts';
-import { createFakeCluster } from '../../testing/fake-cluster.ts';
+import { createFakeCluster, type FakeCluster } from '../../testing/fake-cluster.ts';
 
 const MOUNTS = [
   { name: 'data', mountPath: '/data' },
@@ -12,6 +12,25 @@ const SPEC = {
   containers: [{ name: 'app', volumeMounts: MOUNTS }],
   volumes: MOUNTS.map(({ name }) => ({ name, emptyDir: {} })),
 };
+const PLACE = {
+  lastObservedTimestamp: '2026-01-01T00:00:00Z',
+  podName: 'report',
+  containerName: 'app',
+  nodeName: 'node-1',
+  workloadKind: 'Pod',
+  workloadName: 'report',
+};
+const ALLOWED = 'spec.rulesByContainer.app.executables.allowed';
+
+function putPolicy(cluster: FakeCluster, mode: string, violations: readonly object[]): void {
+  cluster.put(POLICIES, {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { name: 'report' },
+    spec: { mode, rulesByContainer: { app: { executables: { allowed: ['/app/main'] } } } },
+    status: { violations },
+  });
+}
 
 it.each([
   ['a running pod', 'Pod', 'Running'],
@@ -22,33 +41,46 @@ it.each([
   const cluster = createFakeCluster();
   const podName = kind === 'Pod' ? 'report' : 'report-x2x4l';
   const violations = ['/data/miner', '/tools/report', '/usr/bin/date'].map((executablePath, id) => ({
+    ...PLACE,
     id,
     executablePath,
     action: 'protect',
-    lastObservedTimestamp: '2026-01-01T00:00:00Z',
     podName,
-    containerName: 'app',
-    nodeName: 'node-1',
     workloadKind: kind,
-    workloadName: 'report',
   }));
-  cluster.put(POLICIES, {
-    apiVersion: API_VERSION,
-    kind: 'WorkloadPolicy',
-    metadata: { name: 'report' },
-    spec: { mode: 'protect', rulesByContainer: { app: { executables: { allowed: ['/app/main'] } } } },
-    status: { violations },
-  });
+  putPolicy(cluster, 'protect', violations);
   if (phase === undefined) {
     for (const resource of WORKLOADS.filter((each) => each.kind === kind))
       cluster.put(resource, { metadata: { name: 'report' }, spec: { template: { spec: SPEC } } });
   } else cluster.put(PODS, { metadata: { name: podName }, spec: SPEC, status: { phase } });
 
   const { stderr } = await cluster.run('policy allow report --from-violations');
-  expect(cluster.get(POLICIES, 'report')).toHaveProperty('spec.rulesByContainer.app.executables.allowed', [
+  expect(cluster.get(POLICIES, 'report')).toHaveProperty(ALLOWED, [
     '/app/main',
     '/tools/report',
     '/usr/bin/date',
   ]);
   expect(stderr).toContain('/data/miner was left out, because the container may have written this file');
+});
+
+it.each([
+  ['/data/miner', ['/app/main']],
+  ['/tools/report', ['/app/main', '/tools/report', '/usr/bin/curl']],
+])('--from-violations treats a program like its caller %s', async (caller, allowed) => {
+  const cluster = createFakeCluster();
+  const violations = [
+    { id: 0, executablePath: caller, caller: '/app/main' },
+    { id: 1, executablePath: '/usr/bin/curl', caller },
+  ].map((exec) => ({
+    ...PLACE,
+    action: 'monitor',
+    firstObservedTimestamp: PLACE.lastObservedTimestamp,
+    ...exec,
+  }));
+  putPolicy(cluster, 'monitor', violations);
+  cluster.put(PODS, { metadata: { name: 'report' }, spec: SPEC });
+
+  const { stderr } = await cluster.run('policy allow report --from-violations');
+  expect(cluster.get(POLICIES, 'report')).toHaveProperty(ALLOWED, allowed);
+  expect(stderr.includes('may have written has started it')).toBe(allowed.length === 1);
 });

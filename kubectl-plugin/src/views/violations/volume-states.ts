@@ -1,8 +1,15 @@
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { mountOf } from '../pods/pod-volumes.ts';
 import { groupByWorkload, listWorkloads } from '../workloads/workload-pods.ts';
 import { workloadOfViolation } from '../workloads/workload-rows.ts';
+
+interface SelectedViolations {
+  readonly records: readonly ViolationRecord[];
+  /** The policies of the namespace, whose violations show which files have started the programs in `records`. */
+  readonly policies: readonly WorkloadPolicy[];
+}
 
 /**
  * Marks the violations whose file is on a writable volume, according to the pod's spec. The kernel reports where a file
@@ -11,18 +18,25 @@ import { workloadOfViolation } from '../workloads/workload-rows.ts';
 export async function withVolumeStates(
   client: ApiClient,
   namespace: string,
-  records: readonly ViolationRecord[],
-): Promise<readonly ViolationRecord[]> {
-  if (records.every(({ fileState }) => fileState !== undefined)) return records;
+  violations: SelectedViolations,
+): Promise<SelectedViolations> {
+  const { records, policies } = violations;
+  if (records.every(({ fileState }) => fileState !== undefined)) return violations;
   const listed = (await listWorkloads(client, namespace)).of(namespace);
   const unfinished = groupByWorkload(listed);
   // `groupByWorkload` leaves out finished pods and Jobs, whose violations are still listed.
   const pods = new Map(listed.pods?.map((pod) => [pod.metadata.name, pod]));
   const templates = new Map(listed.workloads.map(({ key, template }) => [key, template]));
-  return records.map((record) => {
+  function mark(record: ViolationRecord): ViolationRecord {
     const workload = workloadOfViolation(record);
     const pod = pods.get(record.podName) ?? unfinished.get(workload)?.pods[0] ?? templates.get(workload);
     const mount = mountOf(pod?.spec, record.containerName, record.executablePath);
     return mount?.isReadOnly === false ? { fileState: 'Volume', ...record } : record;
-  });
+  }
+  return {
+    records: records.map(mark),
+    policies: policies.map(({ status, ...policy }) =>
+      status ? { ...policy, status: { ...status, violations: status.violations.map(mark) } } : policy,
+    ),
+  };
 }
