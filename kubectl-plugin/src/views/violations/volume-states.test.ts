@@ -22,13 +22,13 @@ const PLACE = {
 };
 const ALLOWED = 'spec.rulesByContainer.app.executables.allowed';
 
-function putPolicy(cluster: FakeCluster, mode: string, violations: readonly object[]): void {
+function putPolicy(cluster: FakeCluster, mode: string, status: object): void {
   cluster.put(POLICIES, {
     apiVersion: API_VERSION,
     kind: 'WorkloadPolicy',
     metadata: { name: 'report' },
     spec: { mode, rulesByContainer: { app: { executables: { allowed: ['/app/main'] } } } },
-    status: { violations },
+    status,
   });
 }
 
@@ -48,7 +48,7 @@ it.each([
     podName,
     workloadKind: kind,
   }));
-  putPolicy(cluster, 'protect', violations);
+  putPolicy(cluster, 'protect', { violations });
   if (phase === undefined) {
     for (const resource of WORKLOADS.filter((each) => each.kind === kind))
       cluster.put(resource, { metadata: { name: 'report' }, spec: { template: { spec: SPEC } } });
@@ -64,23 +64,30 @@ it.each([
 });
 
 it.each([
-  ['/data/miner', ['/app/main']],
-  ['/tools/report', ['/app/main', '/tools/report', '/usr/bin/curl']],
-])('--from-violations treats a program like its caller %s', async (caller, allowed) => {
-  const cluster = createFakeCluster();
-  const violations = [
-    { id: 0, executablePath: caller, caller: '/app/main' },
-    { id: 1, executablePath: '/usr/bin/curl', caller },
-  ].map((exec) => ({
-    ...PLACE,
-    action: 'monitor',
-    firstObservedTimestamp: PLACE.lastObservedTimestamp,
-    ...exec,
-  }));
-  putPolicy(cluster, 'monitor', violations);
-  cluster.put(PODS, { metadata: { name: 'report' }, spec: SPEC });
+  ['/data/miner', 'active', ['/app/main']],
+  ['/data/miner', 'acknowledged', ['/app/main']],
+  ['/tools/report', 'active', ['/app/main', '/tools/report', '/usr/bin/curl']],
+])(
+  '--from-violations treats a program like its caller %s, whose violation is %s',
+  async (caller, state, allowed) => {
+    const cluster = createFakeCluster();
+    const seen = { ...PLACE, action: 'monitor', firstObservedTimestamp: PLACE.lastObservedTimestamp };
+    const violation = { ...seen, id: 0, executablePath: caller, caller: '/app/main' };
+    const child = { ...seen, id: 1, executablePath: '/usr/bin/curl', caller, fileState: 'Image' };
+    const acknowledgedViolations = [
+      { violation, reason: 'seen', acknowledgedAt: seen.lastObservedTimestamp },
+    ];
+    putPolicy(
+      cluster,
+      'monitor',
+      state === 'active'
+        ? { violations: [violation, child] }
+        : { violations: [child], acknowledgedViolations },
+    );
+    cluster.put(PODS, { metadata: { name: 'report' }, spec: SPEC });
 
-  const { stderr } = await cluster.run('policy allow report --from-violations');
-  expect(cluster.get(POLICIES, 'report')).toHaveProperty(ALLOWED, allowed);
-  expect(stderr.includes('may have written has started it')).toBe(allowed.length === 1);
-});
+    const { stderr } = await cluster.run('policy allow report --from-violations');
+    expect(cluster.get(POLICIES, 'report')).toHaveProperty(ALLOWED, allowed);
+    expect(stderr.includes('may have written has started it')).toBe(allowed.length === 1);
+  },
+);

@@ -1,3 +1,4 @@
+import { listAllRecords } from '@runtime-enforcer/api/advice/known-violations';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -21,7 +22,8 @@ export async function withVolumeStates(
   violations: SelectedViolations,
 ): Promise<SelectedViolations> {
   const { records, policies } = violations;
-  if (records.every(({ fileState }) => fileState !== undefined)) return violations;
+  if ([...records, ...listAllRecords(policies)].every(({ fileState }) => fileState !== undefined))
+    return violations;
   const listed = (await listWorkloads(client, namespace)).of(namespace);
   const unfinished = groupByWorkload(listed);
   // `groupByWorkload` leaves out finished pods and Jobs, whose violations are still listed.
@@ -33,10 +35,16 @@ export async function withVolumeStates(
     const mount = mountOf(pod?.spec, record.containerName, record.executablePath);
     return mount?.isReadOnly === false ? { fileState: 'Volume', ...record } : record;
   }
-  return {
-    records: records.map(mark),
-    policies: policies.map(({ status, ...policy }) =>
-      status ? { ...policy, status: { ...status, violations: status.violations.map(mark) } } : policy,
-    ),
-  };
+  function markPolicy({ status, ...policy }: WorkloadPolicy): WorkloadPolicy {
+    if (status === undefined) return policy;
+    const acknowledgedViolations = status.acknowledgedViolations.map((each) => ({
+      ...each,
+      violation: mark(each.violation),
+    }));
+    return {
+      ...policy,
+      status: { ...status, violations: status.violations.map(mark), acknowledgedViolations },
+    };
+  }
+  return { records: records.map(mark), policies: policies.map(markPolicy) };
 }
