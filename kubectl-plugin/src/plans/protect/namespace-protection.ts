@@ -147,9 +147,8 @@ function staysInMonitorMode(
   { rulesByContainer, exceptions = [] }: WorkloadPolicySpec,
   container: string,
 ): boolean {
-  return (
-    rulesByContainer.get(container)?.mode === 'monitor' && exceptions.every(({ mode }) => mode !== 'protect')
-  );
+  const own = exceptions.filter((each) => (each.container ?? container) === container);
+  return rulesByContainer.get(container)?.mode === 'monitor' && own.every(({ mode }) => mode !== 'protect');
 }
 
 /** Adds rules such as `shells: Deny` for all containers of a policy. */
