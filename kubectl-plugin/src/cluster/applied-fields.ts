@@ -24,7 +24,9 @@ const TOOL_MANAGERS: readonly unknown[] = [
   TERRAFORM_MANAGER,
 ];
 /** The field manager of `kubectl apply --server-side`. */
-export const KUBECTL_MANAGER = 'kubectl';
+const KUBECTL_MANAGER = 'kubectl';
+const CLIENT_SIDE_APPLIERS: readonly unknown[] = ['kubectl-client-side-apply', 'argocd-controller'];
+const HELM_RELEASE = 'meta.helm.sh/release-name';
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 /**
  * The size above which a spec may not fit into the annotation of a client-side apply. The API server allows 256 KiB for
@@ -59,6 +61,25 @@ function findChanged(before: Json, after: Json, path: FieldPath): FieldPath[] {
  */
 export function hasApplyRecord(object: Stored): boolean {
   return readAppliedFile(object) !== undefined || findApplier(object) !== undefined;
+}
+
+/**
+ * Returns whether Helm, run directly or by Flux, manages the policy without a server-side apply, as Helm 3 does. A
+ * policy that has moved between Helm and another tool keeps the traces of both, so the later write decides.
+ */
+export function isOfHelm3(policy: Stored): boolean {
+  const { annotations, managedFields = [] } = policy.metadata;
+  if (annotations?.[HELM_RELEASE] === undefined) return false;
+  if (!hasApplyRecord(policy)) return true;
+  const applier = findApplier(policy);
+  const isOfHelm = ({ operation, fieldsV1 }: FieldsEntry) =>
+    operation === 'Update' &&
+    valueAt(recordOf(fieldsV1), ['f:metadata', 'f:annotations', `f:${HELM_RELEASE}`]) !== undefined;
+  const latest = managedFields
+    .filter((entry) => entry === applier || CLIENT_SIDE_APPLIERS.includes(entry.manager) || isOfHelm(entry))
+    .sort((one, other) => compareText(one.time ?? '', other.time ?? ''))
+    .at(-1);
+  return latest !== undefined && isOfHelm(latest);
 }
 
 /**

@@ -11,7 +11,7 @@ import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
 import { indentLine, toVerbatimLines, type Verbatim } from '../base/line.ts';
 import { type Terminal, type Warning, writeNote } from '../base/terminal.ts';
-import { findApplier, hasApplyRecord, isAppliedByTerraform, KUBECTL_MANAGER } from './applied-fields.ts';
+import { findApplier, isAppliedByTerraform, isOfHelm3 } from './applied-fields.ts';
 import type { Connection } from './connection.ts';
 import { findBuiltInWorkload, templatePolicy } from './workloads.ts';
 
@@ -141,16 +141,6 @@ export function findTool({
       keys.some((key) => (labels?.[key] ?? annotations?.[key]) !== undefined) ||
       managedFields.some(({ manager }) => manager === fieldManager),
   )?.tool;
-}
-
-/**
- * Returns whether Helm, run directly or by Flux, manages the policy without a server-side apply, as Helm 3 does. If
- * Helm has adopted the policy from `kubectl apply`, the records of that apply remain, but Helm does not use them.
- */
-export function isOfHelm3(policy: Stored): boolean {
-  if (policy.metadata.annotations?.['meta.helm.sh/release-name'] === undefined) return false;
-  if (findTool(policy) === 'Argo CD') return !hasApplyRecord(policy);
-  return (findApplier(policy)?.manager ?? KUBECTL_MANAGER) === KUBECTL_MANAGER;
 }
 
 /**

@@ -179,34 +179,40 @@ describe('an adoption', () => {
     expect(stdout).not.toMatch(/trial|helm/);
   });
 
-  const appliedBy = (manager: string) => [
-    { manager, operation: 'Apply', fieldsV1: { 'f:spec': { 'f:executables': {} } } },
-  ];
-  const LAST_APPLIED = {
-    'kubectl.kubernetes.io/last-applied-configuration':
-      '{"kind":"ClusterWorkloadPolicy","spec":{"executables":{"imageFiles":"All"}}}',
+  const HELM = { 'f:metadata': { 'f:annotations': { 'f:meta.helm.sh/release-name': {} } } };
+  const RULES = { 'f:spec': { 'f:executables': {} } };
+  const WRITERS = {
+    'Helm 3': { manager: 'helm', operation: 'Update', fieldsV1: HELM },
+    'Helm 4': { manager: 'helm', operation: 'Apply', fieldsV1: { ...HELM, ...RULES } },
+    'kubectl apply': { manager: 'kubectl-client-side-apply', operation: 'Update', fieldsV1: RULES },
+    'a server-side apply': { manager: 'ci', operation: 'Apply', fieldsV1: RULES },
+    'Argo CD': { manager: 'argocd-controller', operation: 'Update', fieldsV1: RULES },
   };
   it.each([
-    ['Helm 3 has adopted from kubectl apply', LAST_APPLIED, [], undefined],
-    ['Helm 3 has adopted from kubectl apply --server-side', {}, appliedBy('kubectl'), undefined],
-    ['Helm 4 has adopted from kubectl apply', LAST_APPLIED, appliedBy('helm'), 'Deny'],
-    ['Argo CD has adopted from Helm', { ...LAST_APPLIED, 'argocd.argoproj.io/tracking-id': 'a' }, [], 'Deny'],
-  ])(
-    'decides by the current tool whether to write a policy that %s',
-    async (_, marks, managedFields, shells) => {
-      const trial = {
-        executables: SHELLS,
-        exceptions: [{ ...WEB, executables: { shellCallers: ['/app'] } }],
-      };
-      const metadata = { annotations: { 'meta.helm.sh/release-name': 'policies', ...marks }, managedFields };
-      const { cluster, spec } = createScene({ trial }, { metadata });
-      const { stderr } = await cluster.run(ADOPT);
-      expect([spec().executables.shells, stderr.includes('could keep these rules')]).toEqual([
-        shells,
-        !shells,
-      ]);
-    },
-  );
+    ['kubectl apply', 'Helm 3'],
+    ['a server-side apply', 'Helm 3'],
+    ['kubectl apply', 'Helm 4'],
+    ['Helm 3', 'Helm 4'],
+    ['Helm 3', 'kubectl apply'],
+    ['Helm 3', 'a server-side apply'],
+    ['Helm 3', 'Argo CD'],
+  ] as const)('goes by the later tool if a policy has moved from %s to %s', async (earlier, later) => {
+    const trial = { executables: SHELLS, exceptions: [{ ...WEB, executables: { shellCallers: ['/app'] } }] };
+    const annotations = {
+      'meta.helm.sh/release-name': 'policies',
+      'kubectl.kubernetes.io/last-applied-configuration':
+        '{"kind":"ClusterWorkloadPolicy","spec":{"executables":{"imageFiles":"All"}}}',
+    };
+    const managedFields = [
+      { ...WRITERS[later], time: '2026-01-02T00:00:00Z' },
+      { ...WRITERS[earlier], time: '2026-01-01T00:00:00Z' },
+    ];
+    const { cluster, spec } = createScene({ trial }, { metadata: { annotations, managedFields } });
+    const { stderr } = await cluster.run(ADOPT);
+    expect([spec().executables.shells, stderr.includes('could keep these rules')]).toEqual(
+      later === 'Helm 3' ? [undefined, true] : ['Deny', false],
+    );
+  });
 });
 
 describe('without a controller', () => {

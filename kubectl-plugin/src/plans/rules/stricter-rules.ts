@@ -9,9 +9,10 @@ import {
   findApplier,
   findChangedRules,
   hasApplyRecord,
+  isOfHelm3,
   withLastApplied,
 } from '../../cluster/applied-fields.ts';
-import { findTool, isOfHelm3, toFileLines } from '../../cluster/git-managers.ts';
+import { findTool, toFileLines } from '../../cluster/git-managers.ts';
 import type { ObjectHandle } from '../../cluster/objects.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { Plan } from '../plan.ts';
