@@ -615,7 +615,8 @@ groups:
             kubectl -n RELEASE-NAMESPACE logs -l app.kubernetes.io/component=controller
       # Fires when the remaining lifetime is under a quarter of its six-day maximum: in the last quarter of a short
       # lifetime, or the last two days of a long one. The maximum ignores remaining lifetimes of eight days or more, or
-      # a switch from a long lifetime to a much shorter one would fire the alert.
+      # a switch from a long lifetime to a much shorter one would fire the alert. A missing or expired certificate
+      # fires it whatever the history.
       - alert: RuntimeEnforcerCertificateEnding
         expr: |
           min by (cluster, certificate, node, pod) (runtime_enforcer_certificate_end_timestamp_seconds - time())
