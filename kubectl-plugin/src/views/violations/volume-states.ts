@@ -1,4 +1,4 @@
-import { listAllRecords } from '@runtime-enforcer/api/advice/known-violations';
+import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -22,7 +22,7 @@ export async function withVolumeStates(
   violations: SelectedViolations,
 ): Promise<SelectedViolations> {
   const { records, policies } = violations;
-  if ([...records, ...listAllRecords(policies)].every(({ fileState }) => fileState !== undefined))
+  if ([...records, ...policies.flatMap(recordsOf)].every(({ fileState }) => fileState !== undefined))
     return violations;
   const listed = (await listWorkloads(client, namespace)).of(namespace);
   const unfinished = groupByWorkload(listed);
