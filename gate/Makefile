@@ -6,9 +6,10 @@ CLANG ?= clang
 FUZZ_SECONDS ?= 60
 # The directory into which libnanopb-dev is unpacked.
 NANOPB ?= /
-CFLAGS := -std=gnu11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -isystem $(NANOPB)/usr/include/nanopb
+# gnu2x is C23, under the only name that Debian 12's cross compilers know.
+CFLAGS := -std=gnu2x -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -isystem $(NANOPB)/usr/include/nanopb
 HARDENING := -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fPIE -static-pie -Wl,-z,relro,-z,now
-LIBRARY := $(NANOPB)/usr/lib/$(shell $(CC) -dumpmachine)/libprotobuf-nanopb.a
+LIBRARY := $(NANOPB)/usr/lib/$(shell $(CC) -print-multiarch)/libprotobuf-nanopb.a
 
 SOURCES := $(sort $(wildcard src/*.c))
 HEADERS := $(wildcard src/*.h)

@@ -7,9 +7,11 @@ CLANG ?= clang
 STRIP ?= llvm-strip
 NODE_MODULES ?= ../../node_modules
 ARCH := $(shell uname -m | sed 's/x86_64/x86/;s/aarch64/arm64/')
-CXXFLAGS := -std=c++17 -O2 -fPIC -fvisibility=hidden -pthread -Wall -Wextra -Werror \
+CXXFLAGS := -std=c++23 -O2 -fPIC -fvisibility=hidden -pthread -Wall -Wextra -Werror \
 	-DNAPI_VERSION=9 -DNODE_ADDON_API_CPP_EXCEPTIONS -DNODE_ADDON_API_DISABLE_DEPRECATED -DNODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS -DBUILDING_NODE_EXTENSION \
 	-isystem $(NODE_MODULES)/node-addon-api -isystem $(NODE_MODULES)/node-api-headers/include
+# The compiler may be newer than the libstdc++ of the images and hosts, so the addon has a private copy.
+LDFLAGS += -static-libstdc++ -Wl,--exclude-libs,ALL,--gc-sections,--strip-debug
 BPF_CFLAGS := -O2 -g -Wall -Wextra -Werror -target bpf -mcpu=v3 -D__TARGET_ARCH_$(ARCH) \
 	-I/usr/include/$(shell uname -m)-linux-gnu -fdebug-compilation-dir=.
 
@@ -20,7 +22,7 @@ all: build/enforcer_native.node
 tests: all $(TEST_OBJECTS)
 
 build/enforcer_native.node: $(OBJECTS)
-	$(CXX) -shared -pthread $^ -o $@.tmp -lbpf && mv $@.tmp $@
+	$(CXX) -shared -pthread $(LDFLAGS) $^ -o $@.tmp -lbpf && mv $@.tmp $@
 
 build/%.o: src/%.cc $(wildcard src/*.h) Makefile
 	@mkdir -p build

@@ -2,7 +2,8 @@
 # "make" puts them into build/.
 
 CFLAGS ?= -O2
-CFLAGS += -std=c99 -D_GNU_SOURCE -static -Wall -Wextra -Wshadow -Wno-unused-parameter -Werror
+# c2x is C23, under the only name that Debian 12's cross compilers know.
+CFLAGS += -std=c2x -D_GNU_SOURCE -static -Wall -Wextra -Wshadow -Wno-unused-parameter -Werror
 # No C library, no section padding: a file of less than a kilobyte whose start costs almost nothing.
 BARE = -nostdlib -static -s -fno-asynchronous-unwind-tables -fno-stack-protector \
 	-Wl,--build-id=none,-z,noseparate-code,-z,norelro
