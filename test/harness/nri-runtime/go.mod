@@ -1,6 +1,6 @@
 module nri-runtime
 
-go 1.24.0
+go 1.27.0
 
 require github.com/containerd/nri v0.12.5
 

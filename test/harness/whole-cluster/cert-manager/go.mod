@@ -1,6 +1,6 @@
 module cert-manager
 
-go 1.26.0
+go 1.27.0
 
 // One module graph, so that the four programs share their compiled dependencies. The build adds the indirect ones.
 require (
