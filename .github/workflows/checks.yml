@@ -21,7 +21,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: npm run check
 
@@ -41,8 +41,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          # The oldest version that the README names.
-          node-version: 20
+          node-version: 26
       - run: npm install -g --install-links .
       - run: kubectl-runtime_enforcer version --client
       - run: npm run images -- --push localhost:5000/runtime-enforcer --plain-http
@@ -61,7 +60,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       # The tests create namespaces, mounts and BPF maps.
       options: --privileged
     steps:

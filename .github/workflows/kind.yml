@@ -26,8 +26,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          # The oldest version that the README names.
-          node-version: 20
+          node-version: 26
       - uses: actions/setup-go@v6
         with:
           go-version: stable

@@ -39,7 +39,7 @@ jobs:
           - conformance
           - release
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       # The tests create namespaces, mounts and BPF maps.
       options: --privileged
     steps:

@@ -15,7 +15,7 @@ jobs:
     needs: checks
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    container: node:24-bookworm
+    container: node:26-bookworm
     permissions:
       contents: read
       packages: write

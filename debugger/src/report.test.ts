@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { clusterPod, reportedBinding, reportedContainer, reportedPod } from './testing/comparison-example.ts';
 import { compareNode, type ClusterReport } from './node-report.ts';
@@ -84,12 +84,12 @@ describe('reportJson', () => {
   });
 });
 
-it('escapes control characters from tenants and agents', () => {
+it('escapes control characters from tenants and agents', async () => {
   const text = fc.oneof(
     fc.string({ unit: 'binary', maxLength: 20 }),
     fc.constantFrom('\u001b]52;c;x\u0007', '\u009b31m', '\u202e', 'a\nb\rc', '\u2028'),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, text, (one, two, three) => {
       const containers = [reportedContainer({ id: two, name: three, policyName: one })];
       const labels = new Map([[one, two]]);

@@ -43,6 +43,7 @@ label \`exported_container\` of \`runtime_enforcer_unchecked_container_info\`.`;
  */
 const UNREAD: never = new Proxy({}, { get: () => UNREAD }) as never;
 
+// oxlint-disable typescript/no-unsafe-never -- `UNREAD` has that type so that it fits every parameter.
 /** Returns the metrics that the agent and the controller register when all their features are on. */
 export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly MetricDescription[]>> {
   return {

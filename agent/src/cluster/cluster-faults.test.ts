@@ -11,7 +11,7 @@ import {
   type FakeApiServer,
   type FakeRequest,
 } from '@runtime-enforcer/kube/testing/fake-api-server';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { readRunOptions } from '../options/run-options.ts';
 import { startMetrics, type AgentMetrics } from '../base/metrics.ts';
@@ -307,7 +307,7 @@ describe('an API server', () => {
   it('with malformed objects makes only those policies fail, each with a reason', async () => {
     const [plugin] = await Promise.all([runtime.serve(), agent.start()]);
     const odd = ['__proto__', 'constructor', '..', 'x'.repeat(300), 'ä\u202e\u001b[2J', ' '];
-    const shapes = fc.sample(
+    const shapes = await fc.sample(
       fc.oneof(
         fc.jsonValue({ maxDepth: 4 }),
         fc.record({ mode: fc.jsonValue(), rulesByContainer: fc.jsonValue({ maxDepth: 5 }) }),
@@ -381,7 +381,7 @@ describe('a container runtime', () => {
     );
     let ids = 0;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.record({ name: hostile, namespace: hostile, uid: hostile, cgroupParent: hostile }),
         fc.record({ name: hostile, cgroupsPath: hostile, image: hostile }),
         fc.dictionary(hostile, hostile, { maxKeys: 3 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CgroupPathError, resolveCgroupPath } from './cgroup-path.ts';
 
@@ -64,9 +64,9 @@ describe('resolveCgroupPath', () => {
     expect(resolveCgroupPath(longest)).toBe(longest);
   });
 
-  it('never leaves the tree, whatever the text', () => {
+  it('never leaves the tree, whatever the text', async () => {
     const unit = fc.constantFrom('a', '-', '.', '/', ':', '.slice', '..', '\0', '\ud800', 'é');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(unit, { maxLength: 14 }), (units) => {
         let path: string;
         try {

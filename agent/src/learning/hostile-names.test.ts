@@ -1,5 +1,5 @@
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent } from '../kernel/enforcer.ts';
@@ -119,7 +119,7 @@ it('invalid pod, namespace and container names add no path, cause no unexpected 
 
 it('malformed pods neither stop learning nor forge an owner', async () => {
   putDeployment(cluster);
-  const shapes = fc.sample(
+  const shapes = await fc.sample(
     fc.record(
       {
         ownerReferences: fc.oneof(

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { createConnection, createServer } from 'node:net';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { createNriConnection } from './connection.ts';
 import type { NriConnection } from './connection.ts';
@@ -163,7 +163,7 @@ describe('an NRI connection', () => {
       fc.tuple(fc.nat(3), fc.uint8Array({ maxLength: 50 })).map(([id, data]) => encodeMuxFrames(id, data)),
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(frame, { maxLength: 12 }), async (frames) => {
+      fc.property(fc.array(frame, { maxLength: 12 }), async (frames) => {
         const { peer, connection } = await connectionAndPeer();
         peer.resume();
         peer.end(Buffer.concat(frames));

@@ -1,6 +1,6 @@
 import { inspect } from 'node:util';
 import { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { drawnEnvironment, receiveContainer } from '../testing/drawn-environments.ts';
 import { serviceVariables } from '../testing/service-variables.ts';
@@ -14,8 +14,8 @@ function findIn(text: string, { credentials }: Pick<NriContainer, 'credentials'>
 }
 
 describe('the environment of a container', () => {
-  it('keeps every variable in which the search finds a credential', () => {
-    fc.assert(
+  it('keeps every variable in which the search finds a credential', async () => {
+    await fc.assert(
       fc.property(drawnEnvironment, ({ variables }) => {
         const credentials = new ContainerCredentials(variables.map((each) => Buffer.from(each)));
         const text = Buffer.from(variables.join(' ')).toString('latin1');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { containerToMessage, podToMessage } from '../testing/fake-runtime.ts';
 import { isDescriptorCurrent } from './generate.ts';
@@ -40,8 +40,8 @@ describe('NRI messages', () => {
     expect(isDescriptorCurrent()).toBe(true);
   });
 
-  it('survive encoding and decoding', () => {
-    fc.assert(
+  it('survive encoding and decoding', async () => {
+    await fc.assert(
       fc.property(pod, container, (aPod, aContainer) => {
         const bytes = nriCodecs().startContainer.encode({
           pod: podToMessage(aPod),
@@ -118,8 +118,8 @@ describe('NRI messages', () => {
     expect(nriCodecs().request.decode(bytes).timeoutNano).toBe(2 ** 63);
   });
 
-  it('decode arbitrary bytes or throw an error that names the message', () => {
-    fc.assert(
+  it('decode arbitrary bytes or throw an error that names the message', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         try {
           const { pods, containers } = nriCodecs().synchronize.decode(bytes);

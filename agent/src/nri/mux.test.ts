@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createMuxDecoder, encodeMuxFrames, MUX_MAX_PAYLOAD_BYTES, NriProtocolError } from './mux.ts';
 
@@ -69,12 +69,12 @@ describe('mux frames', () => {
     );
   });
 
-  it('decodes the same streams however the input is split', () => {
+  it('decodes the same streams however the input is split', async () => {
     const message = fc.record({
       id: fc.integer({ min: 0, max: 3 }),
       data: fc.uint8Array({ maxLength: 9_000 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(message, { maxLength: 8 }),
         fc.array(fc.integer({ min: 0, max: 5_000 }), { maxLength: 40 }),
@@ -102,8 +102,8 @@ describe('mux frames', () => {
     expect(String(streams.get(2))).toBe('second');
   });
 
-  it('returns payloads or throws one protocol error for arbitrary input', () => {
-    fc.assert(
+  it('returns payloads or throws one protocol error for arbitrary input', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 20 }), (pieces) => {
         const total = pieces.reduce((sum, piece) => sum + piece.length, 0);
         try {

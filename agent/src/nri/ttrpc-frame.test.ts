@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createTtrpcDecoder, encodeTtrpcFrame, TTRPC_MAX_DATA_BYTES, TTRPC_REQUEST } from './ttrpc-frame.ts';
 import type { TtrpcFrame } from './ttrpc-frame.ts';
@@ -42,13 +42,13 @@ describe('ttrpc frames', () => {
     );
   });
 
-  it('decodes the same messages however the input is split', () => {
+  it('decodes the same messages however the input is split', async () => {
     const frame = fc.record({
       streamId: fc.nat(0xffff_ffff),
       type: fc.nat(255),
       data: fc.uint8Array({ maxLength: 3_000 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(frame, { maxLength: 8 }),
         fc.array(fc.integer({ min: 0, max: 1_000 }), { maxLength: 40 }),
@@ -85,8 +85,8 @@ describe('ttrpc frames', () => {
     expect(frames).toHaveLength(1);
   });
 
-  it('never returns more bytes than it received', () => {
-    fc.assert(
+  it('never returns more bytes than it received', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 100 }), { maxLength: 20 }), (pieces) => {
         const total = pieces.reduce((sum, piece) => sum + piece.length, 0);
         const held = decodeAll(pieces).reduce((sum, frame) => sum + (frame.data?.length ?? 0), 0);

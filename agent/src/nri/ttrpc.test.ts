@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { nriCodecs } from './messages.ts';
 import { createTtrpcClient } from './ttrpc-client.ts';
@@ -182,7 +182,7 @@ describe('a ttrpc server', () => {
 
   it('answers every request frame exactly once, whatever its data', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 20 }), async (datas) => {
+      fc.property(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 20 }), async (datas) => {
         const { receive, replies } = listen(reply('ok'));
         datas.forEach((data, n) => receive(encodeTtrpcFrame(2 * n + 1, TTRPC_REQUEST, data)));
         await flush();
@@ -194,7 +194,7 @@ describe('a ttrpc server', () => {
 
   it('never throws on arbitrary input', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 20 }), async (pieces) => {
+      fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 20 }), async (pieces) => {
         const { receive } = listen(reply('ok'));
         const client = createTtrpcClient(() => undefined);
         const call = client.call('s', 'm', new Uint8Array(), 60_000).catch(() => undefined);

@@ -1,5 +1,5 @@
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { labelsOf, podOwnerKind, toOwner } from './owner-chain.ts';
 
@@ -41,8 +41,8 @@ describe('owners', () => {
     );
   });
 
-  it('of any JSON are read without failing', () => {
-    fc.assert(
+  it('of any JSON are read without failing', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.jsonValue(), fc.jsonValue(), (references, labels, spec) => {
         const object = {
           metadata: { name: 'p', ownerReferences: references, labels },

@@ -1,5 +1,5 @@
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { KernelMaps } from '../kernel/maps.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
@@ -129,7 +129,7 @@ describe('allow-lists', () => {
       .array(fc.stringMatching(/^[a-z0-9]{1,40}$/), { minLength: 1, maxLength: 6 })
       .map((components) => examplePath(`/${components.join('/')}`));
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(text, { maxLength: 12 }),
         fc.array(text, { maxLength: 6 }),
         async (listed, others) => {

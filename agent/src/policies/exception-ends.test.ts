@@ -1,7 +1,7 @@
 import { uptime } from 'node:os';
 import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { POLICY_MODES } from '@runtime-enforcer/api/resources/container-rules';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { readU64, u32 } from '../kernel/bytes.ts';
 import { carryOverBindings } from '../kernel/load/carry-over.ts';
@@ -178,7 +178,7 @@ describe('an opening', () => {
     expect(hoursOpen(id)).toBe(2);
   });
 
-  it('ends at the first time at which the resolved rules protect', () => {
+  it('ends at the first time at which the resolved rules protect', async () => {
     const exception = fc.record(
       { mode: fc.constantFrom(...POLICY_MODES), until: fc.integer({ min: -1, max: 5 }).map(at) },
       { requiredKeys: [] },
@@ -195,7 +195,7 @@ describe('an opening', () => {
         expect(endMs).toBe(protectsAt === START_MS ? undefined : protectsAt);
       },
     );
-    fc.assert(property, { seed: 1, numRuns: 500 });
+    await fc.assert(property, { seed: 1, numRuns: 500 });
   });
 });
 

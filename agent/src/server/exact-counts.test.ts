@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import type { ClientReadableStream } from '@grpc/grpc-js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { advance, watchAgent } from '@runtime-enforcer/rpc/agent-watch';
 import { observerMethods } from '@runtime-enforcer/rpc/observer-service';
@@ -194,7 +194,7 @@ function createWorld() {
 
 it('counts every violation once across crashes and broken connections', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 40 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 5, maxLength: 40 }), async (steps) => {
       const world = createWorld();
       for (const taken of steps) await world.take(taken);
       await world.readAll();

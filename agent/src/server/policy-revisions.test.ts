@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NO_CURSOR, type Cursor, type ReportedPolicies } from '@runtime-enforcer/rpc/reported';
 import type { PolicyState } from '../policies/policy-state.ts';
@@ -99,14 +99,14 @@ describe('createPolicyRevisions', () => {
     expect(reader.readPage()).toMatchObject({ resync: true });
   });
 
-  it('brings every reader to the current state, whenever it reads', () => {
+  it('brings every reader to the current state, whenever it reads', async () => {
     const key = fc.nat({ max: 9 }).map((index) => `shop/policy-${index}`);
     const change = fc.oneof(
       fc.record({ kind: fc.constant('set' as const), key, digest: fc.string({ maxLength: 3 }) }),
       fc.record({ kind: fc.constant('delete' as const), key }),
       fc.record({ kind: fc.constant('read' as const), reader: fc.nat({ max: 1 }) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(change, { maxLength: 80 }),
         fc.integer({ min: 0, max: 3 }),

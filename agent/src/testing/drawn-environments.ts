@@ -1,5 +1,5 @@
 // Environments for the tests of the search for credentials.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { containerFromMessage, nriCodecs, type NriContainer } from '../nri/messages.ts';
 import { containerToMessage } from './fake-runtime.ts';
 import { sampleContainer } from './plugin-fixture.ts';

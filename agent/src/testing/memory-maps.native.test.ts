@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
 import { loadNative } from '../kernel/addon.ts';
 import { pairsOf } from '../kernel/bytes.ts';
@@ -62,7 +62,7 @@ it.each(['allowed_32', 'policies'])('answers every operation on %s as the kernel
     fc.integer({ min: real.maxEntries - CAPACITY, max: real.maxEntries + 30 }),
     fc.integer({ min: 1, max: 40 }),
   );
-  for (const [[title, operate], from, n] of fc.sample(steps, { seed: 1, numRuns: 500 })) {
+  for (const [[title, operate], from, n] of await fc.sample(steps, { seed: 1, numRuns: 500 })) {
     const expected = await resultOf(() => operate(real, from, n));
     expect(await resultOf(() => operate(inMemory, from, n)), `${title} ${from} ${n}`).toEqual(expected);
   }

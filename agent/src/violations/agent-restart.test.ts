@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ExecEvent, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
@@ -152,7 +152,7 @@ it("counts a violation without a counter with the policy's action, also in a lat
   expect(node.counts()).toEqual({ 'monitor /bin/sh': 9, 'protect overflow': 1 });
 });
 
-it('gives each exec to its own violation, for any order of changes and restarts', () => {
+it('gives each exec to its own violation, for any order of changes and restarts', async () => {
   const exec = fc.record({
     path: fc.constantFrom('/a', '/b'),
     mode: fc.constantFrom('monitor', 'protect'),
@@ -163,7 +163,7 @@ it('gives each exec to its own violation, for any order of changes and restarts'
     minLength: 20,
     maxLength: 40,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (chosen) => {
       const node = createNode();
       const expected: Record<string, number> = {};
@@ -185,7 +185,7 @@ it('gives each exec to its own violation, for any order of changes and restarts'
   );
 });
 
-it('names new programs for the whole life of a container, and counts each exec once in a bounded log', () => {
+it('names new programs for the whole life of a container, and counts each exec once in a bounded log', async () => {
   const steps = fc.array(
     fc.oneof(
       { weight: 20, arbitrary: fc.tuple(fc.nat(130), fc.integer({ min: 1, max: 3 })) },
@@ -193,7 +193,7 @@ it('names new programs for the whole life of a container, and counts each exec o
     ),
     { minLength: 50, maxLength: 150 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (drawn) => {
       const node = createNode();
       const expected = new Map<string, number>();

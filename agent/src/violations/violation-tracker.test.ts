@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecEvent, SeenEntry } from '../kernel/enforcer.ts';
 import {
@@ -204,12 +204,12 @@ describe('the quota of a container', () => {
     expect(latest()).toEqual(new Map([['overflow', 3]]));
   });
 
-  it('preserves the total of the kernel for any order of records and readings', () => {
+  it('preserves the total of the kernel for any order of records and readings', async () => {
     const steps = fc.array(
       fc.record({ path: fc.nat(150), repeats: fc.integer({ min: 1, max: 5 }), read: fc.boolean() }),
       { maxLength: 300 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (execs) => {
         const { tracker, counts, latest } = createTrackerWithLines();
         const kernel = new Map<string, bigint>();

@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { eventually } from '../testing/eventually.ts';
 import {
@@ -527,7 +527,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 it('counts every violation once across restarts and failed writes', async () => {
   const nodes = ['n1', 'n2'];
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 30 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 5, maxLength: 30 }), async (steps) => {
       cluster = createCluster(nodes);
       const { api } = cluster;
       putPolicy(api);

@@ -33,7 +33,8 @@ export interface NewField {
 
 /** Returns the fields that were added after a release. Throws a UsageError if there is no rollback to that version. */
 export function fieldsAfter(version: string): readonly NewField[] {
-  const { versions, fields } = FIELD_VERSIONS;
+  const { versions } = FIELD_VERSIONS;
+  const fields: readonly NewField[] = FIELD_VERSIONS.fields;
   const index = versions.indexOf(version.replace(/^v/, ''));
   if (index < 0)
     throw new UsageError(

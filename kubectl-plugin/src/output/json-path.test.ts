@@ -1,5 +1,5 @@
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { UsageError } from '../base/plugin-error.ts';
 import { fillJsonPath } from './json-path.ts';
@@ -66,7 +66,7 @@ describe('fillJsonPath', () => {
     expect(fill('{.a}', { a: '\u001b]52;c;eA==\u0007' })).not.toMatch(/\p{Cc}/u);
   });
 
-  it('evaluates any template or throws a usage error', () => {
+  it('evaluates any template or throws a usage error', async () => {
     const piece = fc.constantFrom(
       '{',
       '}',
@@ -85,7 +85,7 @@ describe('fillJsonPath', () => {
       '==',
       ' ',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 30 }), (pieces) => {
         try {
           fill(pieces.join(''));

@@ -17,11 +17,11 @@ describe('shellWord', () => {
     );
   });
 
-  it('round-trips through a shell', () => {
+  it('round-trips through a shell', async () => {
     const read = (word: string): string => execFileSync('/bin/sh', ['-c', `printf %s ${word}`]).toString();
     for (const text of ['', String.raw`/opt/\xff`, "it's", '$(id)', 'a b', '`id`', '*', '~', '-n', '#', "'"])
       expect(read(shellWord(text))).toBe(text);
-    assert(
+    await assert(
       property(string({ unit: 'grapheme', maxLength: 20 }), (text) => {
         if (!text.includes('\0')) expect(read(shellWord(text))).toBe(text);
       }),

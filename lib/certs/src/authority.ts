@@ -132,6 +132,6 @@ async function signingKey(pem: string): Promise<webcrypto.CryptoKey> {
 function certifiedKey(certificate: X509Certificate, key: webcrypto.CryptoKey): CertifiedKey {
   return {
     certificate: `${certificate.toString('pem')}\n`,
-    key: KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString(),
+    key: KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }),
   };
 }

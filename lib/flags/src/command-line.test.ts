@@ -1,5 +1,5 @@
 import { UsageError } from '@runtime-enforcer/api/base/errors';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   parseOptionalAddress,
@@ -42,8 +42,8 @@ describe('the command-line reader', () => {
     expect(formatFlags(FLAGS)).toContain('-o, --output <text|json>  how to print (default: text)');
   });
 
-  it('throws only usage errors for arbitrary arguments', () => {
-    fc.assert(
+  it('throws only usage errors for arbitrary arguments', async () => {
+    await fc.assert(
       fc.property(
         fc.array(
           fc.oneof(

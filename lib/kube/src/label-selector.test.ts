@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { toLabelSelector, LabelSelectorError, matchesLabels } from './label-selector.ts';
 import { parseLabelSelector } from './label-selector-text.ts';
@@ -62,8 +62,8 @@ describe('parseLabelSelector and matchesLabels', () => {
     expect(() => parseLabelSelector(text)).toThrow(message);
   });
 
-  it('throws no other error for arbitrary text', () => {
-    fc.assert(
+  it('throws no other error for arbitrary text', async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.string(), fc.stringMatching(/^[ab=!,()<>1 in]{0,12}$/)), (text) => {
         try {
           matchesLabels(parseLabelSelector(text), labels);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { ApiError, ConnectionError } from './api-error.ts';
@@ -176,8 +176,8 @@ describe('leaseElector', () => {
 });
 
 describe('lease records', () => {
-  it('never allow a second leader before the renew deadline of the first', () => {
-    fc.assert(
+  it('never allow a second leader before the renew deadline of the first', async () => {
+    await fc.assert(
       fc.property(fc.nat(100_000), fc.nat(30_000), fc.nat(30_000), (sentAtMs, seenAfterMs, laterMs) => {
         const record = claim(undefined, { identity: 'a', leaseSeconds: 15, now: new Date(0) });
         const observed = observe(undefined, record, sentAtMs + seenAfterMs);

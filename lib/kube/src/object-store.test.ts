@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type KubeObject, objectKey, withoutManagedFields } from './kube-object.ts';
 import { createObjectStore } from './object-store.ts';
@@ -52,14 +52,14 @@ describe('objectStore', () => {
     expect(brief(mine.put(object('b', '1', 5, 'none')))).toEqual(['deleted shop/b']);
   });
 
-  it('its indexes and changes are right after any sequence', () => {
+  it('its indexes and changes are right after any sequence', async () => {
     const operation = fc.record({
       name: fc.constantFrom('a', 'b', 'c'),
       uid: fc.constantFrom('1', '2'),
       app: fc.constantFrom('x', 'y'),
       how: fc.constantFrom('put', 'remove', 'replace'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 30 }), (operations) => {
         const mine = store();
         const model = new Map<string, KubeObject>();

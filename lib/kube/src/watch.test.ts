@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { eventOf, linesOf } from './watch.ts';
 
@@ -14,7 +14,7 @@ async function lines(chunks: readonly Buffer[]): Promise<string[]> {
 describe('linesOf', () => {
   it('returns the same lines for any chunking', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.string({ unit: 'grapheme' }).map((text) => text.replaceAll('\n', ' '))),
         fc.array(fc.nat({ max: 40 })),
         async (texts, cuts) => {
@@ -54,8 +54,8 @@ describe('eventOf', () => {
   });
   const read = (object: object) => eventOf(JSON.stringify({ type: 'ADDED', object }), '/x').object;
 
-  it('leaves out managedFields and nothing else, whatever the texts contain', () => {
-    fc.assert(
+  it('leaves out managedFields and nothing else, whatever the texts contain', async () => {
+    await fc.assert(
       fc.property(fc.dictionary(key, text), fc.array(text), (annotations, keys) => {
         const fieldsV1 = Object.fromEntries(keys.map((each) => [`v:${JSON.stringify(each)}`, {}]));
         const managedFields = keys.map((manager) => ({ manager, fieldsV1 }));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createHandshakeAdmission } from './connection-limits.ts';
 
@@ -43,13 +43,13 @@ describe('createHandshakeAdmission', () => {
     expect(admission.pending).toBe(4);
   });
 
-  it('never exceeds its limits, and always admits a new address', () => {
+  it('never exceeds its limits, and always admits a new address', async () => {
     const operation = fc.record({
       address: fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f'),
       ends: fc.boolean(),
       waitMs: fc.nat({ max: 2_000 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 200 }), (operations) => {
         const admission = createHandshakeAdmission<number>(LIMITS);
         let nowMs = 0;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
 import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
@@ -113,8 +113,8 @@ const entryAt = (sequence: number | bigint) => ({
 });
 
 describe('reportCodec', () => {
-  it('round-trips every violation', () => {
-    fc.assert(
+  it('round-trips every violation', async () => {
+    await fc.assert(
       fc.property(violation, fc.nat({ max: Number.MAX_SAFE_INTEGER }), (value, sequence) => {
         const report: NodeReport = page([{ sequence, value, previousCount: 0 }]);
         expect(reportCodec.decode(reportCodec.encode(report))).toEqual(report);
@@ -122,8 +122,8 @@ describe('reportCodec', () => {
     );
   });
 
-  it('stays within the size estimate of a page', () => {
-    fc.assert(
+  it('stays within the size estimate of a page', async () => {
+    await fc.assert(
       fc.property(violation, (value) => {
         const entry = { sequence: Number.MAX_SAFE_INTEGER, value, previousCount: 0 };
         const empty = reportCodec.encode(page([])).length;
@@ -135,10 +135,10 @@ describe('reportCodec', () => {
     );
   });
 
-  it('stays within the size estimate for policies, and close to it', () => {
+  it('stays within the size estimate for policies, and close to it', async () => {
     const digest = 'd'.repeat(32);
     const longest = { state: 'retained', mode: 'protect', digest, paths: 2 ** 31 - 1 } as const;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary', maxLength: 700 }), name, (message, key) => {
         const policy: ReportedPolicy = { ...longest, message };
         const bytes = (policies: ReportedPolicies['policies'], removed: readonly string[]): number =>
@@ -249,9 +249,9 @@ describe('reportCodec', () => {
     }
   });
 
-  it('decodes policies independently of the content of the pool', () => {
+  it('decodes policies independently of the content of the pool', async () => {
     const pool = createPolicyEntryPool();
-    fc.assert(
+    await fc.assert(
       fc.property(policyPage, (policies) => {
         const report: NodeReport = { policies };
         expect(readReport(reportCodec.encode(report), pool)).toEqual(report);
@@ -316,8 +316,8 @@ describe('reportCodec', () => {
     });
   });
 
-  it('names the message type in every decoding error', () => {
-    fc.assert(
+  it('names the message type in every decoding error', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
         try {
           reportCodec.decode(bytes);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Parsed } from '@runtime-enforcer/api/schema/field-error';
 import { damaged, policyObject, proposalObject } from '@runtime-enforcer/api/testing/resource-arbitrary';
 import {
@@ -89,8 +89,7 @@ describe.each<[Resource, fc.Arbitrary<JsonObject>, (input: unknown) => Parsed<un
     ['whole', objects],
     ['damaged', damaged(objects)],
   ])('%s objects', async (_, candidates) => {
-    const samples = fc
-      .sample(candidates, { numRuns: OBJECTS, seed: SEED })
+    const samples = (await fc.sample(candidates, { numRuns: OBJECTS, seed: SEED }))
       .map((object) => JSON.parse(JSON.stringify(object)) as JsonObject)
       .filter((object) => !hasNull(object) && !hasListForTime(object));
     const answers = { accepted: 0, refused: 0 };

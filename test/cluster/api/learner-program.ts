@@ -100,7 +100,7 @@ async function execute({ execs, storm: given, stop }: LearnerCommand): Promise<v
   process.send?.(report(loopHeld()));
   if (stop) {
     await pool.close();
-    process.disconnect();
+    process.disconnect?.();
   }
 }
 

@@ -55,7 +55,7 @@ export async function startHostileAgent(options: {
     session.on('error', () => undefined);
   });
   server.on('tlsClientError', () => undefined);
-  server.on('stream', (stream, { ':path': path }) => {
+  server.on('stream', (stream: ServerHttp2Stream, { ':path': path }) => {
     stream.on('error', () => undefined);
     stream.respond({ ...GRPC, ...headers }, { waitForTrailers: true });
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));

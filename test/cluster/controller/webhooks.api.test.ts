@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
@@ -31,7 +31,7 @@ const cases = fc.record({
   after: fc.record({ label: labels, allowed: paths }),
 });
 type Case = typeof cases extends fc.Arbitrary<infer T> ? T : never;
-const samples = fc.sample(cases, { numRuns: SAMPLES, seed: SEED });
+const samples = await fc.sample(cases, { numRuns: SAMPLES, seed: SEED });
 const labelsFor = (label: string | undefined): Record<string, string> =>
   label === undefined ? {} : { [PROMOTE_LABEL]: label };
 

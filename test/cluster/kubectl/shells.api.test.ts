@@ -21,7 +21,8 @@ const CHARACTERS = '\'"\u2018\u2019\u201a\u201b\u201c\u201d\u2013\u00a0 \\`$;&|(
 const piece = constantFrom(...CHARACTERS, '$(echo x)');
 const WORDS = '-- =ls @env -a.b -a:b --name=a.b 1kb 0x10 1.10 007 {"a":"b"}'.split(' ');
 const INJECTIONS = ["'; echo x; '", '\u2019; echo x; \u2018', '" --server=x "', "\\'; echo x; #", 'a b\\'];
-const DRAWN = sample(array(piece, { maxLength: 5 }), { numRuns: 400, seed: 1 }).map((each) => each.join(''));
+const drawnText = array(piece, { maxLength: 5 }).map((each) => each.join(''));
+const DRAWN = await sample(drawnText, { numRuns: 400, seed: 1 });
 const TEXTS = ['', ...WORDS, ...INJECTIONS, ...DRAWN];
 /** Prints each argument in brackets. */
 const PRINT = `/usr/bin/printf '[%s]'`;

@@ -12,7 +12,7 @@ import { NODE_BINARY, REPOSITORY } from '../../../tools/host/repository.ts';
 import { createShopImage } from '../../harness/images/shop.ts';
 import { expectWorkingPlugin } from './installed-plugin.ts';
 
-const NPM_VERSIONS = { 10: '10.9.4', 11: '11.19.1', 12: '12.2.3' } as const;
+const NPM_VERSIONS = { 11: '11.19.1', 12: '12.2.3' } as const;
 const SYSTEM_PATH = (process.env['PATH'] ?? '')
   .split(delimiter)
   .filter((path) => !path.includes('node_modules'));
@@ -35,7 +35,7 @@ let imageArchive: string;
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-npm-'));
   const specs = Object.entries(NPM_VERSIONS).map(([major, version]) => [`npm-${major}`, `npm@${version}`]);
-  specs.push(['node-20', `node-linux-${process.arch}@20`]);
+  specs.push(['node-24', `node-linux-${process.arch}@24`]);
   const make = async (target: string): Promise<void> => {
     for (const [name = '', spec = ''] of specs) {
       await runHostCommand(['npm', 'install', '--prefer-offline', '--prefix', join(target, name), spec]);
@@ -43,7 +43,7 @@ beforeAll(async () => {
   };
   const key = contentKey(specs.flat());
   tools = await cachedAsset(
-    { kind: 'npm-versions', key, title: 'npm 10 to 12 and Node 20', make },
+    { kind: 'npm-versions', key, title: 'npm 11, npm 12 and Node 24', make },
     printProgress,
   );
   // No installation may compile anything.
@@ -59,13 +59,13 @@ beforeAll(async () => {
 afterAll(async () => await rm(directory, { recursive: true }));
 
 /** A user with these versions, no compiler, and an empty directory for global packages. */
-function createUser(name: string, npm: keyof typeof NPM_VERSIONS, node: 20 | 24) {
+function createUser(name: string, npm: keyof typeof NPM_VERSIONS, node: 24 | 26 = 26) {
   const prefix = join(directory, name);
   const commands = [
     join(prefix, 'bin'),
     join(prefix, 'node_modules/.bin'),
     join(tools, `npm-${npm}/node_modules/.bin`),
-    node === 24 ? dirname(NODE_BINARY) : join(tools, 'node-20/node_modules/.bin'),
+    node === 26 ? dirname(NODE_BINARY) : join(tools, 'node-24/node_modules/.bin'),
   ];
   const path = [...commands, ...SYSTEM_PATH].join(delimiter);
   // The npm that runs the tests exports its own settings.
@@ -99,12 +99,12 @@ function createUser(name: string, npm: keyof typeof NPM_VERSIONS, node: 20 | 24)
   };
 }
 
-it('npm 10 on Node 20 installs into a project from a git URL; the agent compiles at its first use', async () => {
-  const user = createUser('project', 10, 20);
+it('npm 11 installs into a project from a git URL; the agent compiles at its first use', async () => {
+  const user = createUser('project', 11);
   await user.install(
     `mkdir ${user.prefix}; cd ${user.prefix}; echo {} > package.json; npm install ${GIT_URL}`,
   );
-  expect(await user.run('node --version; npm --version')).toMatch(/^v20\..*\n10\./);
+  expect(await user.run('node --version; npm --version')).toMatch(/^v26\..*\n11\./);
   await expectWorkingPlugin(user.path);
 
   expect(await user.run(`runtime-enforcer-agent --version || rm compiled`)).toContain('libbpf-dev');
@@ -118,13 +118,13 @@ it.each([
   [11, ''],
   [12, '--allow-git=all'],
 ] as const)('npm %d installs globally from a git URL', async (npm, flags) => {
-  await createUser(`git-${npm}`, npm, 24).install(`npm install -g ${flags} ${GIT_URL}`);
+  await createUser(`git-${npm}`, npm).install(`npm install -g ${flags} ${GIT_URL}`);
 });
 
 it('npm 12 installs from a fresh clone, which the commands do not need afterwards', async () => {
   const clone = join(directory, 'clone');
   await runHostCommand(['git', 'clone', '--quiet', REPOSITORY, clone]);
-  const user = createUser('from-clone', 12, 24);
+  const user = createUser('from-clone', 12);
   await user.install('npm install -g --install-links .', clone);
   await user.run('rm -r dist; npm ci; test -x node_modules/node/bin/node; test ! -e dist', clone);
   await rm(clone, { recursive: true });
@@ -132,38 +132,35 @@ it('npm 12 installs from a fresh clone, which the commands do not need afterward
 });
 
 it('npm 12 packs a tarball that every npm installs', async () => {
-  await createUser('packer', 12, 24).run(`npm pack --pack-destination ${directory}`, REPOSITORY);
+  await createUser('packer', 12).run(`npm pack --pack-destination ${directory}`, REPOSITORY);
   const install = 'npm install -g --offline ./runtime-enforcer-*.tgz';
-  for (const npm of [10, 11, 12] as const) {
-    const user = createUser(`tarball-${npm}`, npm, 24);
+  for (const npm of [11, 12] as const) {
+    const user = createUser(`tarball-${npm}`, npm);
     await user.install(install);
     await user.run('npm uninstall -g runtime-enforcer');
     expect(await readdir(join(user.prefix, 'bin'))).toEqual([]);
   }
 
-  // npm 12 runs no install script by default, and Node 22 is too old for the commands, like Node 20.
-  const user = createUser('no-scripts', 11, 20);
-  const printed = await user.run(`${install} --ignore-scripts; wpgen --help || true`);
-  await user.install(/or run: (.*)/.exec(printed)?.[1] ?? expect.fail(printed));
+  expect(await createUser('old-node', 11, 24).run(`${install}; wpgen --help || echo "exit $?"`)).toMatch(
+    /needs Node 26 or later, but this is v24.*exit 1/s,
+  );
 });
 
-describe.each([
-  ['arm64', 'cffaedfe0c000001'],
-  ['x64', 'cffaedfe07000001'],
-])('on macOS for %s, where the pinned Node does not exist', (arch, machOHeader) => {
-  /** Only the scripts that choose a package of Node see macOS. The first finds no version, whatever is pinned. */
+describe.each(['arm64', 'x64'])('on macOS for %s, where the pinned Node does not exist', (arch) => {
+  /** Only the script that chooses a package of Node sees macOS. It finds no version, whatever is pinned. */
   const preload = `const script = require('node:path').basename(process.argv[1] ?? '');
-    if (/^(installArchSpecificPackage|npm-hooks)/.test(script))
+    if (script.startsWith('installArchSpecificPackage')) {
       Object.defineProperties(process, { platform: { value: 'darwin' }, arch: { value: '${arch}' } });
-    if (script.startsWith('install') && process.platform === 'darwin') process.env.npm_config_before = '2020-01-01';`;
+      process.env.npm_config_before = '2020-01-01';
+    }`;
   const onMac = (script: string): string =>
     `export NODE_OPTIONS=--require=${directory}/${arch}.cjs; ${script}`;
 
-  it("the plugin and npm run images use the user's Node 24, or else one for the platform", async () => {
+  it("the plugin and npm run images use the user's Node 26, and refuse an older one", async () => {
     const clone = join(directory, `clone-${arch}`);
     await runHostCommand(['git', 'clone', '--quiet', REPOSITORY, clone]);
     await writeFile(join(directory, `${arch}.cjs`), preload);
-    const user = createUser(`mac-${arch}`, 11, 24);
+    const user = createUser(`mac-${arch}`, 11);
     await user.install(onMac('npm install -g --install-links .'), clone);
     expect(existsSync(join(clone, 'node_modules/node/bin/node'))).toBe(false);
     expect(await user.run(onMac('RUNTIME_ENFORCER_ENGINE=true npm run images -- --help'), clone)).toContain(
@@ -171,11 +168,8 @@ describe.each([
     );
     expect(lock.packages).toHaveProperty([`node_modules/@esbuild/darwin-${arch}`]);
 
-    // This Node cannot run here, and npm installs it only by force.
-    const header =
-      'npm_config_force=true tools/host/with-setup.sh --for npm sh -c \'od -An -N8 -tx1 "$(command -v node)"\'';
-    const printed = await createUser(`old-mac-${arch}`, 10, 20).run(onMac(header), clone);
-    expect(printed.replaceAll(' ', '')).toContain(machOHeader);
+    const setup = onMac('tools/host/with-setup.sh --for npm true || true');
+    expect(await createUser(`old-mac-${arch}`, 11, 24).run(setup, clone)).toContain('install Node 26');
     await rm(clone, { recursive: true });
   });
 });

@@ -10,6 +10,7 @@ import { IMAGE_NAMES, locateImage } from './pushed-images.ts';
 const SOURCES = {
   'base-files': 'base-files',
   'ca-certificates': 'ca-certificates',
+  libatomic1: 'gcc-14',
   libc6: 'glibc',
   'libgcc-s1': 'gcc-14',
   'libstdc++6': 'gcc-14',

@@ -13,7 +13,17 @@ import { ETCD_TAG, KUBERNETES, NODE_IMAGE } from './names.ts';
 import { createNodeRoot, NODE_FILES } from './node-image.ts';
 
 const KIND = 'v0.33.0';
-const PACKAGES = ['podman', 'aardvark-dns', 'crun', 'iproute2', 'kmod', 'libstdc++6', 'netavark', 'procps'];
+const PACKAGES = [
+  'podman',
+  'aardvark-dns',
+  'crun',
+  'iproute2',
+  'kmod',
+  'libatomic1',
+  'libstdc++6',
+  'netavark',
+  'procps',
+];
 /** The guest has no systemd. The host reaches the nodes by routes, so they need no firewall rules. */
 const PODMAN_CONFIG = `[engine]
 cgroup_manager = "cgroupfs"

@@ -16,7 +16,7 @@ export async function createBuilderBase(root: string): Promise<void> {
     suite: 'bookworm',
     variant: 'minbase',
     architecture,
-    packages: ['apt'],
+    packages: ['apt', 'libatomic1'],
     target: root,
   });
   const npm = await realpath((await runHostCommand(['sh', '-c', 'command -v npm'])).trim());

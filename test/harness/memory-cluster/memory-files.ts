@@ -88,12 +88,14 @@ export class MemoryFiles {
       divert(replacements, fs, `${name}Sync`, operation);
       divert(replacements, fsPromises, name, (...values) => Promise.try(operation, ...values));
     }
-    divert(replacements, fsPromises, 'open', (path, flags) => Promise.try(() => this.#open(path, flags)));
+    divert(replacements, fsPromises, 'open', (path, flags: string | number) =>
+      Promise.try(() => this.#open(path, flags)),
+    );
     divert(replacements, fs, 'readFile', (path, _encoding, done: (error: unknown, text?: string) => void) => {
       Promise.try(() => this.#read(path)).then((text) => done(null, text), done);
     });
     divert(replacements, fs, 'existsSync', (path) => this.#entries.has(path));
-    divert(replacements, fs, 'watch', (path, _options, listener) => this.#watch(path, listener));
+    divert(replacements, fs, 'watch', (path, _options, listener: Listener) => this.#watch(path, listener));
 
     const { createConnection } = net;
     replacements.replace(net, {

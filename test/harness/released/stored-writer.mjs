@@ -5,7 +5,7 @@
  */
 import { appendFileSync, globSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const API_VERSION = 'runtimeenforcer.kubewarden.io/v1alpha1';
 /** An opening, an exception for an image, and a grant with an end. */

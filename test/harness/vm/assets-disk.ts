@@ -19,6 +19,7 @@ const PACKAGES = [
   'containernetworking-plugins',
   'iproute2',
   'kmod',
+  'libatomic1',
   'libbpf1',
   'libstdc++6',
   'procps',

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { execFileSync } from 'node:child_process';
 import { lstatSync, mkdtempSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -39,9 +39,9 @@ describe('createCpioArchive', () => {
     expect(readlinkSync(join(directory, 'bin/link'))).toBe('tool');
   });
 
-  it('is padded to whole blocks, so that archives can be concatenated', () => {
+  it('is padded to whole blocks, so that archives can be concatenated', async () => {
     const name = fc.stringMatching(/^[a-z]{1,40}$/);
-    fc.assert(
+    await fc.assert(
       fc.property(name, fc.uint8Array({ maxLength: 1_000 }), (path, content) => {
         expect(createCpioArchive([{ kind: 'file', path, mode: 0o644, content }]).length % 512).toBe(0);
       }),

@@ -20,7 +20,7 @@ export async function bundleForGuest(entry: string): Promise<Uint8Array> {
     write: false,
     platform: 'node',
     format: 'esm',
-    target: 'node24',
+    target: 'node26',
     keepNames: true,
     external: ['*.node'],
     banner: { js: BANNER },

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type GuestEvent, decodeGuestLine, encodeGuestEvent } from './guest-event.ts';
 
@@ -16,8 +16,8 @@ const events: fc.Arbitrary<GuestEvent> = fc.oneof(
 );
 
 describe('guest events', () => {
-  it('survive a round trip, also after text without a newline', () => {
-    fc.assert(
+  it('survive a round trip, also after text without a newline', async () => {
+    await fc.assert(
       fc.property(events, fc.stringMatching(/^[ -~]*$/), (event, text) => {
         const line = encodeGuestEvent(event);
         expect(line.indexOf('\n')).toBe(line.length - 1);

@@ -1,14 +1,14 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createGuestOutput } from './guest-output.ts';
 
 const MARK = '@guest-0011223344556677';
 
 describe('createGuestOutput', () => {
-  it('parses lines, start time and exit code for any chunking', () => {
+  it('parses lines, start time and exit code for any chunking', async () => {
     const text = `${MARK} ready 2.35\nfirst\nzwölf ✔\n\nlast without end\n${MARK} exit 7\n`;
     const bytes = Buffer.from(text);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(fc.integer({ min: 0, max: bytes.length })), (cuts) => {
         const lines: string[] = [];
         const output = createGuestOutput(MARK, (line) => lines.push(line));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { shellQuote, createShellScript } from './shell.ts';
@@ -16,8 +16,8 @@ describe('createShellScript', () => {
     expect(JSON.parse(stdout)).toEqual([nasty.join(''), ...nasty]);
   });
 
-  it('quotes any text', () => {
-    fc.assert(
+  it('quotes any text', async () => {
+    await fc.assert(
       fc.property(fc.array(text, { minLength: 1, maxLength: 5 }), (words) => {
         const script = `printf '%s\\0' ${words.map(shellQuote).join(' ')}`;
         expect(execFileSync('sh', ['-c', script], { encoding: 'utf8' })).toBe(

@@ -93,7 +93,7 @@ function buildOptions(directory: string, plugins: readonly Plugin[]): BuildOptio
     splitting: true,
     platform: 'node',
     format: 'esm',
-    target: 'node24',
+    target: 'node26',
     minifySyntax: true,
     minifyWhitespace: true,
     // Move licence comments into a file of their own. V8 keeps a bundle's source in memory, and a single non-ASCII

@@ -148,21 +148,20 @@ async function createControl(
   program: string,
   { architecture, maintainer }: HostPackageOptions,
 ): Promise<string> {
-  // The addon is linked against the libraries of the build machine, so derive the required versions from the built
-  // files and the compiler.
+  // The addon is linked against the libraries of the build machine, so derive the required version from the built
+  // files.
   const cwd = join(program, LIBRARY);
   const symbols = await runHostCommand(['readelf', '--version-info', 'node', ADDON_FILE], { cwd });
   const glibc = Math.max(
     ...Array.from(symbols.matchAll(/Name: GLIBC_2\.(\d+)/g), ([, minor]) => Number(minor)),
   );
-  const [gcc = ''] = (await runHostCommand([`${architecture.triplet}-g++`, '-dumpversion'])).split(/\D/);
   const [kibibytes = ''] = (await runHostCommand(['du', '-sk', '--apparent-size', program])).split(/\D/);
   return `Package: ${NAME}
 Version: ${PRODUCT_VERSION}
 Architecture: ${architecture.name}
 Maintainer: ${maintainer}
 Installed-Size: ${kibibytes}
-Depends: libbpf1, libc6 (>= 2.${glibc}), libstdc++6 (>= ${gcc})
+Depends: libatomic1, libbpf1, libc6 (>= 2.${glibc}), libstdc++6
 Section: admin
 Priority: optional
 Description: allow-lists for the executables of containers

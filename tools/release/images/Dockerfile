@@ -1,5 +1,5 @@
 # The builder of `npm run images` for hosts other than Debian. It is not an image of the product.
-ARG BASE=docker.io/library/node:24-bookworm-slim
+ARG BASE=docker.io/library/node:26-bookworm-slim
 FROM $BASE
 WORKDIR /source
 ENV npm_config_cache=/root/.cache/npm

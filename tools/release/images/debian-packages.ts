@@ -14,6 +14,7 @@ const PACKAGES = [
   'base-files',
   'ca-certificates',
   'gcc-14-base',
+  'libatomic1',
   'libbpf1',
   'libc6',
   'libelf1t64',

@@ -73,9 +73,8 @@ async function writeCommand(name: keyof typeof manifest.bin, code: string): Prom
   const file = join(REPOSITORY, manifest.bin[name]);
   const text = `#!/usr/bin/env node
 if (parseInt(process.versions.node) < ${NODE_MAJOR}) {
-  const hooks = require('node:path').join(__dirname, '../../../tools/release/npm/npm-hooks.mjs');
-  console.error('error: runtime-enforcer needs Node ${NODE_MAJOR}, and npm did not run the script that provides it');
-  console.error('to fix it, upgrade Node, or run: node ' + JSON.stringify(hooks) + ' provide-node');
+  console.error('error: runtime-enforcer needs Node ${NODE_MAJOR} or later, but this is ' + process.version);
+  console.error('to fix it, upgrade Node');
   process.exit(1);
 }
 ${code}

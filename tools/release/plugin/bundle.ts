@@ -24,7 +24,7 @@ export async function bundlePlugin(directory: string): Promise<Bundle> {
     bundle: true,
     platform: 'node',
     format: 'cjs',
-    target: 'node24',
+    target: 'node26',
     // Do not minify identifiers, because stack traces need the names. esbuild's `keepNames` is no alternative: it sets
     // the name of each closure at run time, which slows down the matching of policies.
     minifySyntax: true,

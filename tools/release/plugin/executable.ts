@@ -1,7 +1,6 @@
 import { execFile } from 'node:child_process';
 import { chmod, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { goInstall } from '../../host/go-install.ts';
 import { printProgress } from '../../host/progress.ts';
@@ -10,10 +9,6 @@ import { hostPlatform, type Platform, platformName } from './platform.ts';
 
 const run = promisify(execFile);
 
-/** This name and the next two are prescribed by "Single executable applications" in the Node.js documentation. */
-const RESOURCE = 'NODE_SEA_BLOB';
-const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
-const MACHO_SEGMENT = 'NODE_SEA';
 /**
  * The offset at which a Windows executable (PE32+) stores the position of its header. `CERTIFICATE_ENTRY` is the offset
  * from that header to the entry that locates the signature.
@@ -31,26 +26,23 @@ export async function createExecutable(
   await mkdir(directory, { recursive: true });
   const isHost = platformName(platform) === platformName(hostPlatform());
   const executable = join(directory, 'kubectl-runtime_enforcer');
-  await copyFile(node.forTarget, executable);
-  await chmod(executable, 0o755);
+  const base = join(directory, 'node');
+  await copyFile(node.forTarget, base);
+  await chmod(base, 0o755);
   // Strip Node's symbols to make the executable smaller. `strip` can do that only for the host's architecture.
-  if (isHost && platform.os === 'linux') await run('strip', [executable]);
-  if (platform.os === 'windows') await removeAuthenticode(executable);
-  const blob = join(directory, 'blob');
+  if (isHost && platform.os === 'linux') await run('strip', [base]);
+  if (platform.os === 'windows') await removeAuthenticode(base);
   const config = join(directory, 'sea.json');
   const settings = {
     main: script,
-    output: blob,
+    executable: base,
+    output: executable,
     disableExperimentalSEAWarning: true,
     // The code cache halves the start-up time. It works only on the platform that created it, so cross builds get none.
     useCodeCache: isHost,
   };
   await writeFile(config, JSON.stringify(settings));
-  await run(node.forHost, ['--experimental-sea-config', config]);
-  // Run postject as a child process, so that its harmless warnings about the Node binary are not shown.
-  const injector = fileURLToPath(import.meta.resolve('postject/dist/cli.js'));
-  const segment = platform.os === 'darwin' ? ['--macho-segment-name', MACHO_SEGMENT] : [];
-  await run(process.execPath, [injector, executable, RESOURCE, blob, '--sentinel-fuse', FUSE, ...segment]);
+  await run(node.forHost, ['--build-sea', config]);
   if (platform.os === 'darwin') await signAdHoc(executable);
   return executable;
 }

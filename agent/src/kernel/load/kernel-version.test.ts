@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 
 import { isAtLeast, parseKernelVersion } from './kernel-version.ts';
@@ -17,8 +17,8 @@ describe('parseKernelVersion', () => {
     expect(parseKernelVersion(release)).toBeUndefined();
   });
 
-  test('never throws', () => {
-    fc.assert(fc.property(fc.string(), (release) => void parseKernelVersion(release)));
+  test('never throws', async () => {
+    await fc.assert(fc.property(fc.string(), (release) => void parseKernelVersion(release)));
   });
 });
 

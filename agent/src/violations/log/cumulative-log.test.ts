@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createCumulativeLog, type KeptLog, type LogOptions } from './cumulative-log.ts';
 
@@ -192,8 +192,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-it('lets a reader count exactly for any order of crashes and stores', () => {
-  fc.assert(
+it('lets a reader count exactly for any order of crashes and stores', async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 120 }),
       fc.integer({ min: 0, max: 4 }),

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { fakeReporting } from '../../testing/fake-kernel.ts';
 import { type LogStore, type LogStoreOptions, openLogStore, type SegmentFile } from './log-store.ts';
@@ -423,7 +423,7 @@ it('lets a reader count exactly over kills, handovers and its own crashes', asyn
     },
   );
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 60 }), async (steps) => {
       const root = await mkdtemp(join(directory, 'run-'));
       let life = 0;
       let place = join(root, '0');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { createPendingEntries, createStoredCursor } from './pending-entries.ts';
 
@@ -61,8 +61,8 @@ it('gives one write whole sources up to 2,000 entries, and the next write the ot
   ]);
 });
 
-it('ends before the first entry that is not stored', () => {
-  fc.assert(
+it('ends before the first entry that is not stored', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(30), { maxLength: 80 }), (steps) => {
       const cursor = createStoredCursor('i');
       const stored: (() => void)[] = [];

@@ -6,7 +6,7 @@ import {
   type ReportedPolicies,
   type ReportedPolicy,
 } from '@runtime-enforcer/rpc/reported';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createPolicyReports, MAX_POLICIES_OF_AGENT } from './policy-reports.ts';
 
@@ -158,7 +158,7 @@ it('limits the unwanted policies of an agent, and still records the failure of a
   expect(reports.of('shop/p-0')(node)).toBe(ERROR);
 });
 
-it('returns what each node last reported, across edits, deletions, re-creations, restarts and a short history', () => {
+it('returns what each node last reported, across edits, deletions, re-creations, restarts and a short history', async () => {
   const keys = ['shop/a', 'shop/b', 'shop/c', 'shop/d'];
   const key = fc.constantFrom(...keys);
   const valid = fc.constantFrom(ready('monitor'), ready('protect'), ready('protect', 'e'), undefined);
@@ -178,7 +178,7 @@ it('returns what each node last reported, across edits, deletions, re-creations,
     new Map(value ? [...states, [name, value]] : [...states].filter(([each]) => each !== name));
   const text = (facts?: Omit<ReportedPolicy, 'paths'>) =>
     facts && [facts.state, facts.mode, facts.digest].join();
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 60, size: 'max' }),
       fc.integer({ min: 1, max: 8 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { generatedPattern } from '../paths/generated-name.ts';
@@ -155,7 +155,7 @@ describe('findRemedy', () => {
     );
   });
 
-  it('lets the matcher allow the exec, also under the next generated name', () => {
+  it('lets the matcher allow the exec, also under the next generated name', async () => {
     const switches = Object.entries(SWITCHES).map(
       ([name, { off, on }]) => [name, fc.constantFrom(off, on)] as const,
     );
@@ -182,7 +182,7 @@ describe('findRemedy', () => {
     );
     const number = fc.bigInt({ min: 10n ** 12n, max: 10n ** 19n }).map(String);
     let changes = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(rules, facts, template, number, number, (executables, known, path, first, next) => {
         const spec = specOf(executables);
         const exec = { containerName: 'app', executablePath: path.replace('#', first), ...known };

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { mergeCallers, mergeProcesses, toObservedCaller, type ReportedCall } from './callers.ts';
 
@@ -44,8 +44,11 @@ describe('merging', () => {
   });
 
   /** Nodes merge their own reports first, and the controller receives them in any order, some twice. */
-  function expectAnyOrder<T>(item: fc.Arbitrary<T>, merge: (items: readonly T[]) => readonly T[]): void {
-    fc.assert(
+  async function expectAnyOrder<T>(
+    item: fc.Arbitrary<T>,
+    merge: (items: readonly T[]) => readonly T[],
+  ): Promise<void> {
+    await fc.assert(
       fc.property(fc.array(fc.array(item, { maxLength: 12 }), { maxLength: 5 }), (nodes) => {
         const merged = [...nodes.toReversed(), ...nodes.slice(0, 1)]
           .map(merge)
@@ -55,7 +58,7 @@ describe('merging', () => {
     );
   }
 
-  it('of callers does not depend on the order', () => {
+  it('of callers does not depend on the order', async () => {
     const call = fc.record({
       path: fc.constant('/bin/dash'),
       caller: fc.constantFrom('/a', '/b', '/c', 'Runtime'),
@@ -65,15 +68,15 @@ describe('merging', () => {
         { nil: undefined },
       ),
     });
-    expectAnyOrder(call.map(toObservedCaller), mergeCallers);
+    await expectAnyOrder(call.map(toObservedCaller), mergeCallers);
   });
 
-  it('of processes does not depend on the order', () => {
+  it('of processes does not depend on the order', async () => {
     const process = fc.record({
       executablePath: fc.nat(24).map((number) => `/${number}`),
       time: fc.nat(9).map((second) => `2026-01-31T12:00:0${second}Z`),
       exited: fc.boolean(),
     });
-    expectAnyOrder(process, mergeProcesses);
+    await expectAnyOrder(process, mergeProcesses);
   });
 });

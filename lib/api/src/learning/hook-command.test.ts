@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { declaredCalls } from './call-graph.ts';
@@ -29,14 +29,14 @@ describe('hookCommands', () => {
     );
   });
 
-  it('never throws on arbitrary JSON', () => {
+  it('never throws on arbitrary JSON', async () => {
     const container = fc.oneof(
       fc.jsonValue(),
       fc.record({ name: fc.jsonValue(), livenessProbe: fc.jsonValue(), lifecycle: fc.jsonValue() }),
       fc.record({ name: fc.constant('main'), livenessProbe: fc.record({ exec: fc.jsonValue() }) }),
     );
     const spec = fc.oneof(fc.jsonValue(), fc.record({ containers: fc.array(container) }));
-    fc.assert(fc.property(spec, (given) => hookCommands(given) instanceof Map));
+    await fc.assert(fc.property(spec, (given) => hookCommands(given) instanceof Map));
   });
 });
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { addPaths, createEmptyProposal, FULL_CONDITION, learn, type LearnedExec } from './learned-paths.ts';
@@ -116,7 +116,7 @@ describe('learn', () => {
     expect(parseWorkloadPolicyProposal(workloadPolicyProposalObject(proposal)).ok).toBe(true);
   });
 
-  it('returns the same valid proposal for any batching of the execs', () => {
+  it('returns the same valid proposal for any batching of the execs', async () => {
     const any = fc.record({
       containerName: fc.constantFrom('app', 'side', 'constructor', '', 'Ä'),
       path: fc.oneof(fc.uint8Array({ maxLength: 8 }), fc.stringMatching(/^\/[ab]{1,2}$/).map(bytes)),
@@ -128,7 +128,7 @@ describe('learn', () => {
       podName: fc.constantFrom('web-1', 'web-2', ''),
       nodeName: fc.constantFrom('node-1', '\u0000'),
     }) as fc.Arbitrary<LearnedExec>;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(any, { maxLength: 40 }), fc.nat(40), (execs, split) => {
         const { proposal, added, refused } = learn(empty, execs);
         const written = workloadPolicyProposalObject(proposal);

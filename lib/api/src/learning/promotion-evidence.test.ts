@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { MAX_EVIDENCE_BYTES, promotionEvidence, type PromotionEvidence } from './promotion-evidence.ts';
 import { proposalObject } from '../testing/resource-arbitrary.ts';
@@ -81,8 +81,8 @@ describe('promotionEvidence', () => {
     expect(warnings.every(({ path }) => path !== long)).toBe(true);
   });
 
-  it('respects the size limit for any proposal', () => {
-    fc.assert(
+  it('respects the size limit for any proposal', async () => {
+    await fc.assert(
       fc.property(proposalObject, (object) => {
         const parsed = parseWorkloadPolicyProposal(object);
         if (!parsed.ok) return;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
@@ -280,10 +280,10 @@ describe('restrictProposal', () => {
       probe: ['/health.sh'],
     }));
 
-  it('lets every learned exec pass, is valid, shows every program, and changes nothing the second time', () => {
+  it('lets every learned exec pass, is valid, shows every program, and changes nothing the second time', async () => {
     const pathsOf = (nodes: readonly ProgramNode[]): string[] =>
       nodes.flatMap(({ executablePath, children }) => [executablePath, ...pathsOf(children)]);
-    fc.assert(
+    await fc.assert(
       fc.property(chains, (chain) => {
         const { denied, tree, executables } = propose(chain);
         expect(denied).toEqual([]);

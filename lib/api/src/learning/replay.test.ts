@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decideRecorded } from '../policy/recorded-exec.ts';
 import { FILE_STATES, isChanged } from '../resources/file-state.ts';
@@ -114,7 +114,7 @@ describe.each([false, true])('a promoted policy, with conditions: %s', (restrict
     );
   });
 
-  it('runs every exec and load that was learned, as the replay says, and no dropped file', () => {
+  it('runs every exec and load that was learned, as the replay says, and no dropped file', async () => {
     const programs = [
       '/bin/dash',
       '/bin/env',
@@ -141,7 +141,7 @@ describe.each([false, true])('a promoted policy, with conditions: %s', (restrict
         { maxLength: 4 },
       ),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(chains, ({ first, calls, running, states, loads }) => {
         const execs = parseExecs(
           [`FirstProgram ${first}`, ...calls.map((each) => each.join(' ').trim())].join('\n'),

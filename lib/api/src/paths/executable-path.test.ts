@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   displayExecutable,
@@ -73,8 +73,8 @@ describe('parseExecutablePath', () => {
     });
   });
 
-  it('never throws', () => {
-    fc.assert(
+  it('never throws', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary', maxLength: 50 }), (text) => {
         const parsed = parseExecutablePath(`/${text}`);
         if (!parsed.ok) return;
@@ -104,12 +104,12 @@ describe('executablePathFromBytes', () => {
     expect(executablePathFromBytes(input)).toEqual({ ok: true, value: text });
   });
 
-  it('is reversible for any bytes, and equal texts are equal bytes', () => {
+  it('is reversible for any bytes, and equal texts are equal bytes', async () => {
     const byte = fc.oneof(
       fc.integer({ min: 1, max: 255 }),
       fc.constantFrom(0x2f, 0x5c, 0x78, 0xc3, 0xe2, 0x80),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.array(byte, { maxLength: 60 }), (any, path) => {
         for (const tail of [any, path]) {
           const input = Uint8Array.from([0x2f, ...tail]);
@@ -143,8 +143,8 @@ describe('displayExecutable', () => {
     expect(displayExecutable(bytes(path), kind)).toBe(shown);
   });
 
-  it('displays deleted and memfd files as paths that no allow-list accepts', () => {
-    fc.assert(
+  it('displays deleted and memfd files as paths that no allow-list accepts', async () => {
+    await fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 40 }),
         fc.constantFrom('deleted' as const, 'memfd' as const),

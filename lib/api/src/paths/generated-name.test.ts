@@ -1,13 +1,13 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ExecutablePath } from './executable-path.ts';
 import { generatedPattern } from './generated-name.ts';
 
-it('gives every directory of mktemp a pattern, also one that looks like a word', () => {
+it('gives every directory of mktemp a pattern, also one that looks like a word', async () => {
   const file = { isCreated: false, hasSiblings: false, isOnWritableVolume: true };
   const patternOf = (suffix: string) =>
     generatedPattern(`/data/run.${suffix}/build.sh` as ExecutablePath, file);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.stringMatching(/^[A-Za-z0-9]{6}$/),
       (suffix) => patternOf(suffix) === '/data/run.*/build.sh',

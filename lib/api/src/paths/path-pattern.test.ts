@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LISTS } from '../resources/rule-settings.ts';
 import type { ExecutablePath } from './executable-path.ts';
@@ -50,14 +50,14 @@ describe('a pattern', () => {
     expect(parseWith(LISTS.allowedPatterns.check, shapes(17)).ok).toBe(false);
   });
 
-  it('means the same to a regular expression, test, simulate and explain', () => {
+  it('means the same to a regular expression, test, simulate and explain', async () => {
     const pathOf = (...names: string[]) =>
       fc.array(fc.constantFrom(...names), { minLength: 1, maxLength: 3 }).map((each) => `/${each.join('/')}`);
     const patterns = pathOf('a', 'ab', '*', 'a*', '*b', 'a*a', '**').filter(
       (text) => parsePathPattern(text).ok,
     );
     const dates = fc.constantFrom('', '/..2026_03_01_08_00_00.1');
-    fc.assert(
+    await fc.assert(
       fc.property(patterns, pathOf('a', 'b', 'ab', 'aa', '*'), dates, (pattern, short, date) => {
         const expected = new RegExp(`^${pattern.replace('**', '.+').replaceAll('*', '[^/]*')}$`).test(short);
         const path = `${date}${short}` as ExecutablePath;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { CLUSTER_POLICY_LABEL, MODE_LABEL, POLICY_LABEL } from '../resources/api-names.ts';
@@ -65,9 +65,9 @@ describe('selectPolicies', () => {
     expect(select(label, more, policies).isRefusable).toBe(expected);
   });
 
-  it('lets no label of a pod weaken a policy for all pods', () => {
+  it('lets no label of a pod weaken a policy for all pods', async () => {
     const label = fc.constantFrom('', 'missing', 'A B', ...ALL.map(({ metadata }) => metadata.name));
-    fc.assert(
+    await fc.assert(
       fc.property(label, fc.subarray([own, fallback, younger, cluster]), (name, others) => {
         const labels = labelled(name).set(MODE_LABEL, 'monitor');
         const { applied } = select(name, { labels, nowMs: 0 }, [...others, wide]);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { escapeArgument, unescapeArgument, type ExecutablePath } from '../paths/executable-path.ts';
 import { API_VERSION } from '../resources/api-names.ts';
@@ -197,8 +197,8 @@ describe('allowedCommands', () => {
       expect(view).not.toBe(views({})[index]);
   });
 
-  it('gets back every argument from its escaped text', () => {
-    fc.assert(
+  it('gets back every argument from its escaped text', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (text) => unescapeArgument(escapeArgument(text)) === text),
     );
     expect(unescapeArgument(String.raw`\xff`)).toBeUndefined();
@@ -265,7 +265,7 @@ describe('the remedy', () => {
     );
   });
 
-  it('lets the exec pass, and opens no shell to the application or to kubectl exec', () => {
+  it('lets the exec pass, and opens no shell to the application or to kubectl exec', async () => {
     const paths = [
       SERVER,
       SHELL,
@@ -293,7 +293,7 @@ describe('the remedy', () => {
       { requiredKeys: ['executablePath', 'fileState'] },
     );
     let changes = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(rules, record, (given, facts) => {
         const spec = specOf(given);
         const exec = { containerName: 'app', ...facts };

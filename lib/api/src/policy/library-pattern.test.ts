@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { findLibraryEntries } from './library-pattern.ts';
@@ -45,10 +45,10 @@ it('has no entries for a program, or for a library that the container cannot hav
   ).toBeUndefined();
 });
 
-it('never opens all below the root, a temporary directory or a home', () => {
+it('never opens all below the root, a temporary directory or a home', async () => {
   const shared = ['', '/tmp', '/var/tmp', '/dev/shm', '/root', '/home/app', '/home/user-1'];
   const name = fc.constantFrom('a', 'a-1.2', UUID, `a-${UUID}`, `${UUID}.so`, 'a.so');
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...shared),
       fc.array(name, { minLength: 1, maxLength: 4 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecutableKind } from '../paths/executable-path.ts';
 import { decide, type ExecAttempt, type MatcherStep } from './matcher.ts';
@@ -208,9 +208,9 @@ describe('decide', () => {
     );
   });
 
-  it('allows exactly the paths of the list', () => {
+  it('allows exactly the paths of the list', async () => {
     const path = fc.stringMatching(/^\/[ab]{1,3}$/);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(path, { maxLength: 5 }), path, (list, tried) => {
         const outcome = list.includes(tried) ? 'allowed' : 'violation';
         expect(decide(policyOf(rules(list)), attempt(tried)).outcome).toBe(outcome);

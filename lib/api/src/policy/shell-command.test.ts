@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type CommandKind, kindOfCommand, simpleCommandsOf } from './shell-command.ts';
 
@@ -58,9 +58,9 @@ it('goes by the file, whatever name the first argument gives it', () => {
   expect(kindOfCommand({ command: ['ping'] }, '/usr/bin/bash')).toBe('input');
 });
 
-it('finds a terminal below any wrappers', () => {
+it('finds a terminal below any wrappers', async () => {
   const wrapper = fc.constantFrom(['env', 'A=b'], ['nice', '-n', '5'], ['gosu', 'app'], ['/opt/loader']);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(wrapper, { maxLength: 12 }), (wrappers) =>
       TERMINALS.slice(0, 13).every(
         (each) => kindOfCommand({ command: [...wrappers.flat(), ...each] }) !== 'fixed',

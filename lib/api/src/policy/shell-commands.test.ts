@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { API_VERSION } from '../resources/api-names.ts';
@@ -294,11 +294,11 @@ it.each<[string[], string | undefined]>([
   expect(describeShellMismatch(RULES, exec)).toBe(clause);
 });
 
-it('prints any entry on one line, in a form that policy set reads as the same entry', () => {
+it('prints any entry on one line, in a form that policy set reads as the same entry', async () => {
   const text = fc
     .array(fc.constantFrom('"', '\\', 'n', '\n', '\t', 'a', '\u202e'))
     .map((all) => all.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(
       text,
       (entry) => parseOperand(toOperand(entry)) === entry && !toOperand(entry).includes('\n'),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MAX_MERGE_POSITIONS } from './limits.ts';
 import { advancePositions, positionsByKey, sequenceKey } from './merge-position.ts';
@@ -9,8 +9,8 @@ const position = fc.record({
   sequence: fc.nat(9),
 });
 
-it('positions never go back, and the two latest incarnations of a node are kept', () => {
-  fc.assert(
+it('positions never go back, and the two latest incarnations of a node are kept', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.array(position, { maxLength: 4 })), (steps) => {
       let positions = advancePositions([], []);
       for (const moved of steps) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   formatDocumentError,
@@ -308,7 +308,7 @@ describe('parsePolicyDocuments', () => {
     expect(errorsOf(policy(`mode: monitor\n${unknown}`))).toHaveLength(50);
   });
 
-  it('never throws on arbitrary text', () => {
+  it('never throws on arbitrary text', async () => {
     const word = fc.constantFrom(
       'a',
       ':',
@@ -342,7 +342,7 @@ describe('parsePolicyDocuments', () => {
       'kind: WorkloadPolicy\n',
       '\u2028',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(word, { maxLength: 40 }), (words) => {
         for (const error of errorsOf(words.join('')))
           expect(error).toMatch(/^web\.yaml:\d+:\d+: .+; expected .+/);
@@ -351,10 +351,10 @@ describe('parsePolicyDocuments', () => {
     );
   });
 
-  it('never throws on a corrupted policy', () => {
+  it('never throws on a corrupted policy', async () => {
     const text = latin1(allowing('/opt/my-app'));
     const edits = fc.array(fc.tuple(fc.nat(text.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(edits, (changes) => {
         const content = Uint8Array.from(text);
         for (const [index, byte] of changes) content[index] = byte;
@@ -402,8 +402,8 @@ spec:
 `);
   });
 
-  it('round-trip through the parser', () => {
-    fc.assert(
+  it('round-trip through the parser', async () => {
+    await fc.assert(
       fc.property(policyObject, proposalObject, (policyInput, proposalInput) => {
         const parsedPolicy = parseWorkloadPolicy(policyInput);
         if (parsedPolicy.ok) {

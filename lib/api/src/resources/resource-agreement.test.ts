@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Parsed } from '../schema/field-error.ts';
 import { WORKLOAD_POLICY_PLURAL, WORKLOAD_POLICY_PROPOSAL_PLURAL } from './api-names.ts';
@@ -39,9 +39,9 @@ describe.each([
   it.each([
     ['whole', objects],
     ['damaged', damaged(objects)],
-  ])('agree on %s objects', (_, candidates) => {
+  ])('agree on %s objects', async (_, candidates) => {
     const answers = { accepted: 0, refused: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(candidates, (object) => {
         const parsed = parse(object);
         expect({ accepts: parsed.ok, parsed }).toEqual({ accepts: admit(object).length === 0, parsed });
@@ -107,8 +107,8 @@ describe('parse and CRD of WorkloadPolicy', () => {
     }
   });
 
-  it('serialized resources conform to the CRD and round-trip', () => {
-    fc.assert(
+  it('serialized resources conform to the CRD and round-trip', async () => {
+    await fc.assert(
       fc.property(policyObject, proposalObject, (policyInput, proposalInput) => {
         const policy = parseWorkloadPolicy(policyInput);
         if (policy.ok) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { toFileFacts } from './file-state.ts';
 import { mergeViolation, violationKey, type Violation } from './violation.ts';
@@ -48,9 +48,9 @@ describe('violationKey', () => {
     expect(violationKey({ ...violation, ...more })).toBe(violationKey(violation));
   });
 
-  it('distinguishes names that contain separators', () => {
+  it('distinguishes names that contain separators', async () => {
     const text = fc.string({ unit: fc.constantFrom('"', ',', '\\', '\0', '/', 'a'), maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, text, text, (podName, containerName, otherPod, otherContainer) => {
         const equal = podName === otherPod && containerName === otherContainer;
         const other = { ...violation, podName: otherPod, containerName: otherContainer };
@@ -109,11 +109,11 @@ function mergeViolations(violations: Iterable<Violation>): Violation[] {
 }
 
 describe('mergeViolation over many repeats', () => {
-  it('counts every occurrence once, in any order', () => {
+  it('counts every occurrence once, in any order', async () => {
     const any = fc
       .tuple(fc.nat(59), fc.constantFrom('web-1', 'web-2'), fc.integer({ min: 1, max: 1e9 }))
       .map(([minute, podName, occurrences]) => at(minute, { podName, occurrences }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(any), (violations) => {
         const merged = mergeViolations(violations);
         const total = (list: readonly Violation[]) =>

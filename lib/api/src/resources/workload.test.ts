@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { proposalName, workloadFromPod, type Workload, type WorkloadKind } from './workload.ts';
 
@@ -109,7 +109,7 @@ describe('workloadFromPod', () => {
     expect(of(podName, labels)).toEqual(workload);
   });
 
-  it('returns a valid proposal name or an error for any name and labels', () => {
+  it('returns a valid proposal name or an error for any name and labels', async () => {
     const hostile = fc.oneof(
       fc.string({ unit: 'binary', maxLength: 20 }),
       fc.stringMatching(/^[-a0]{0,30}$/),
@@ -119,7 +119,7 @@ describe('workloadFromPod', () => {
       fc.constantFrom(TEMPLATE_HASH, REVISION_HASH, SET_POD, JOB, OLD_JOB),
       hostile,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(hostile, labels, (podName, given) => {
         const named = proposalName(of(podName, given), 'accept');
         if (named.ok) expect(named.value).toMatch(/^[a-z]+-[-a-z0-9.]{0,250}[a-z0-9]$/);

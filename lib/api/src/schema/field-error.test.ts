@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { fieldError, formatFieldError, formatFieldPath, quote } from './field-error.ts';
 
@@ -21,8 +21,8 @@ describe('quote', () => {
     expect(quote(text)).toBe(shown);
   });
 
-  it('is one short printable line for any text', () => {
-    fc.assert(
+  it('is one short printable line for any text', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary', maxLength: 300 }), (text) => {
         expect(quote(text)).not.toMatch(/[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/u);
         expect(quote(text).length).toBeLessThan(1000);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { escapeInQuotes, escapeUnprintable } from './printable-text.ts';
 import { readYaml } from './yaml-document.ts';
@@ -29,8 +29,8 @@ describe('escapeUnprintable', () => {
 });
 
 describe('escapeInQuotes', () => {
-  it('preserves the value in JSON and YAML', () => {
-    fc.assert(
+  it('preserves the value in JSON and YAML', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(fc.string({ unit: 'binary' }), fc.constantFrom(...HOSTILE))), (texts) => {
         const json = escapeInQuotes(JSON.stringify({ texts }, null, 2));
         expect(json.replaceAll('\n', '')).not.toMatch(RAW);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { yamlText } from './yaml-text.ts';
@@ -102,11 +102,11 @@ nested:
       expect(parse(written, { version, merge: false })).toEqual({ key: text, [text]: 'value', list: [text] });
   });
 
-  it('round-trips through a YAML parser', () => {
+  it('round-trips through a YAML parser', async () => {
     const { tree } = fc.letrec((tie) => ({
       tree: fc.oneof({ maxDepth: 4 }, scalar, fc.array(tie('tree'), { maxLength: 4 }), record(tie('tree'))),
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(record(tree), (data) => {
         for (const version of ['1.1', '1.2'] as const)
           expect(parse(yamlText(data), { version, merge: false })).toEqual(data);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { fitsShellEntry } from './shell-entry.ts';
 import { ACCEPTED, countBlocks, fitsShellTable, toShellTable, toStateRows } from './shell-table.ts';
@@ -26,10 +26,10 @@ const entries = fc.array(
 );
 const value = fc.string({ unit: fc.constantFrom(..."aaa11.-- ''\"\\$;é现\n".split('')), maxLength: 3 });
 
-it('accepts exactly the texts that fit one of its entries', () => {
+it('accepts exactly the texts that fit one of its entries', async () => {
   const answers = { fits: 0, denied: 0 };
-  fc.assert(
-    fc.property(entries, fc.infiniteStream(value), (list, values) => {
+  await fc.assert(
+    fc.property(entries, fc.iterator(value, { minLength: Infinity }), (list, values) => {
       const table = tableOf(list);
       for (const entry of list) {
         const text = entry.replaceAll(/(?:-\?)?(?:\{\})+\??/g, () => String(values.next().value));

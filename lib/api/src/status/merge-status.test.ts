@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseWith } from '../schema/validators.ts';
 import { nodeStatus, type NodeFacts, decideState, type PolicyFacts } from './nodes/node-status.ts';
@@ -103,8 +103,8 @@ const input = (changed: Partial<StatusInput> = {}): StatusInput => ({
 });
 
 describe('nodeStatus', () => {
-  it('counts each node once, names at most 20, and conforms to the CRD', () => {
-    fc.assert(
+  it('counts each node once, names at most 20, and conforms to the CRD', async () => {
+    await fc.assert(
       fc.property(verdicts, verdicts, (first, second) => {
         const before = policyStatus(input({ verdicts: first })).status;
         const { status } = policyStatus(input({ verdicts: second, before, now: LATER }));
@@ -124,8 +124,8 @@ describe('nodeStatus', () => {
     );
   });
 
-  it('returns the same status if ready nodes are passed as a count', () => {
-    fc.assert(
+  it('returns the same status if ready nodes are passed as a count', async () => {
+    await fc.assert(
       fc.property(verdicts, (all) => {
         const others = all.filter(({ code }) => code !== 'Ready');
         const counted = { verdicts: others, readyNodes: all.length - others.length };

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { EXEC_ORIGINS } from '../resources/exec-origin.ts';
 import { API_VERSION, WORKLOAD_POLICY_KIND, WORKLOAD_POLICY_PROPOSAL_KIND } from '../resources/api-names.ts';
 import { isObject } from '../schema/validators.ts';

@@ -20,7 +20,7 @@ export async function createCompanyAuthorities(): Promise<CompanyAuthorities> {
       signingKey: rootKeys.privateKey,
       extensions: [new BasicConstraintsExtension(true, undefined, true)],
     });
-    const key = KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' }).toString();
+    const key = KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' });
     return { certificate: `${certificate.toString('pem')}\n`, key };
   }
   return {

@@ -20,7 +20,7 @@ remove_files() {
 case "${1:-}" in
   install)
     .@PREFIX@/lib/runtime-enforcer/node -e 'require(".@PREFIX@/lib/runtime-enforcer/enforcer_native.node")' ||
-      fail 'the agent cannot run on this host; check the architecture, and install libbpf 1 and libstdc++'
+      fail 'the agent cannot run on this host; check the architecture, and install libatomic, libbpf 1 and libstdc++'
     remove_files
     cp -R .@PREFIX@/. @PREFIX@/
     mkdir -p /etc/runtime-enforcer/policies

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { RulesByContainer } from '../../resources/container-rules.ts';
 import type { ExecutablePath } from '../../paths/executable-path.ts';
@@ -96,9 +96,9 @@ describe('compareRules', () => {
     expect(compareRules(from, to)).toMatchObject([{ otherMountNamespaces: 'unchecked', common: 1 }]);
   });
 
-  it('finds nothing between a set of rules and itself, and allow undoes deny', () => {
+  it('finds nothing between a set of rules and itself, and allow undoes deny', async () => {
     const list = fc.uniqueArray(fc.constantFrom('/a', '/b', '/c', '/d'));
-    fc.assert(
+    await fc.assert(
       fc.property(list, list, (before, changed) => {
         const start = rules({ app: before });
         expect(compareRules(start, start)).toEqual([]);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ExecutablePath } from '../../paths/executable-path.ts';
 import { addException, settingsIn, withdrawSettings } from '../exceptions/exception-edits.ts';
@@ -42,8 +42,8 @@ const anySettings = fc.record(
 
 const toRules = (settings: Settings) => new Map([['app', withExecutables(undefined, settings)]]);
 
-it('has both operands after a join, each entry once', () => {
-  fc.assert(
+it('has both operands after a join, each entry once', async () => {
+  await fc.assert(
     fc.property(anySettings, anySettings, (one, other) => {
       const joined = joinSettings({}, one, other);
       expect(hasSettings(joined, other)).toBe(true);
@@ -55,8 +55,8 @@ it('has both operands after a join, each entry once', () => {
   );
 });
 
-it('puts each entry into one part of a split, and leaves no empty list', () => {
-  fc.assert(
+it('puts each entry into one part of a split, and leaves no empty list', async () => {
+  await fc.assert(
     fc.property(anySettings, anySettings, (one, other) => {
       const { common, rest } = splitSettings(one, other);
       expect(splitSettings(rest, other).common).toEqual({});
@@ -70,8 +70,8 @@ it('puts each entry into one part of a split, and leaves no empty list', () => {
   );
 });
 
-it('finds the same entries present in a rule and in an exception', () => {
-  fc.assert(
+it('finds the same entries present in a rule and in an exception', async () => {
+  await fc.assert(
     fc.property(anySettings, anySettings, (present, wanted) => {
       const exception = { container: 'app', executables: present };
       const allowed = allowEntries(toRules(present), 'app', { settings: wanted });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../../paths/executable-path.ts';
 import { withExecutables } from '../../resources/container-rules.ts';
@@ -320,8 +320,8 @@ describe('for any texts', () => {
     .tuple(fc.constantFrom('cat', 'rm', 'tar -cf'), fc.array(word, { minLength: 1, maxLength: 2 }))
     .map(([program, words]) => `${program} ${words.join(' ')}`);
 
-  it('each is in one offer, and runs if that lists it', () => {
-    fc.assert(
+  it('each is in one offer, and runs if that lists it', async () => {
+    await fc.assert(
       fc.property(fc.uniqueArray(text, { maxLength: 12 }), (texts) => {
         const offers = suggestCommands(texts.map((each) => toSeen(each)));
         expect(offers.flatMap(({ seen }) => seen.map(showCommand)).toSorted()).toEqual(texts.toSorted());
@@ -331,8 +331,8 @@ describe('for any texts', () => {
     );
   });
 
-  it('a text that the sample drops runs, unless the offer names one that will not', () => {
-    fc.assert(
+  it('a text that the sample drops runs, unless the offer names one that will not', async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom('cat', 'tar -cf'),
         fc.uniqueArray(word, { minLength: 8 }),

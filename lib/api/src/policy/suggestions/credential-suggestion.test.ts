@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ContainerCredentials } from '../../credentials/container-credentials.ts';
 import { CREDENTIAL_FORMS } from '../../credentials/credential-forms.ts';
@@ -304,7 +304,7 @@ describe('for any form, quoting and secret', () => {
   const fill = (form: string, word: string) => form.replace('%', () => word);
   const textOf = (record: RecordedExec) => toShellCommand(record)?.command[2] ?? '';
 
-  it('no part of the secret stays, also within a second shell and at any cut', () => {
+  it('no part of the secret stays, also within a second shell and at any cut', async () => {
     const property = fc.property(
       forms,
       quotings,
@@ -320,10 +320,10 @@ describe('for any form, quoting and secret', () => {
         expect(shown.split(SECRET_LETTERS).length - 1).toBeLessThan(3);
       },
     );
-    fc.assert(property, { seed: SEED, numRuns: 2000 });
+    await fc.assert(property, { seed: SEED, numRuns: 2000 });
   });
 
-  it('a token in any place of the table reaches neither record nor entry, and hides no injection', () => {
+  it('a token in any place of the table reaches neither record nor entry, and hides no injection', async () => {
     const places = fc.constantFrom(...CREDENTIAL_FORMS);
     const tokens = fc.stringMatching(/^[QZ7][QZ7_-]{12,40}Q7Z$/);
     const property = fc.property(places, tokens, fc.option(quotings), ({ example }, token, outer) => {
@@ -334,10 +334,10 @@ describe('for any form, quoting and secret', () => {
       const injection = `${quote}$(id)${quote}`;
       expect(textOf(toRecord(example.replace('VALUE', () => token + injection)))).toContain(injection);
     });
-    fc.assert(property, { seed: SEED, numRuns: 300 });
+    await fc.assert(property, { seed: SEED, numRuns: 300 });
   });
 
-  it('the entries for two variables outlast a rotation of both', () => {
+  it('the entries for two variables outlast a rotation of both', async () => {
     const entries = entriesFor("PGPASSWORD='a' api_token=b tool");
     const values = fc.string({
       unit: fc.constantFrom(...Array.from('-+@=a \'"$;')),
@@ -350,10 +350,10 @@ describe('for any form, quoting and secret', () => {
       expect(isAllowed(entries, toRecord(text))).toBe(true);
       expect(isAllowed(entries, toPlainRecord(text.replace(/ tool$/, ';id tool')))).toBe(false);
     });
-    fc.assert(property, { seed: SEED, numRuns: 100 });
+    await fc.assert(property, { seed: SEED, numRuns: 100 });
   });
 
-  it('an injection stays visible, and is an addition', () => {
+  it('an injection stays visible, and is an addition', async () => {
     const injections = fc.constantFrom(';id', '$(id)', '`id`', '|id', '\nid', '"$(id)"', '&&id');
     const property = fc.property(forms, quotings, secrets, injections, (form, quote, secret, injection) => {
       const honest = toRecord(fill(form, quote(secret)), secret);
@@ -364,10 +364,10 @@ describe('for any form, quoting and secret', () => {
         seen: [toShellCommand(injected)],
       });
     });
-    fc.assert(property, { seed: SEED, numRuns: 500 });
+    await fc.assert(property, { seed: SEED, numRuns: 500 });
   });
 
-  it.each(['dash', 'bash'])('what %s runs of a value is never hidden', (shell) => {
+  it.each(['dash', 'bash'])('what %s runs of a value is never hidden', async (shell) => {
     const syntax = fc.constantFrom(
       ...Array.from('\'\'""\\` \n;#)}'),
       '$(',
@@ -378,9 +378,8 @@ describe('for any form, quoting and secret', () => {
       '$(run)',
       '`run`',
     );
-    const texts = fc
-      .sample(fc.array(syntax, { maxLength: 9 }), { seed: SEED, numRuns: 400 })
-      .map((parts) => `: --token=${parts.join('')}`);
+    const samples = await fc.sample(fc.array(syntax, { maxLength: 9 }), { seed: SEED, numRuns: 400 });
+    const texts = samples.map((parts) => `: --token=${parts.join('')}`);
     const script =
       'run() { printf x >&3; }; PATH=/none; for text; do (eval "$text") 3>&1 >/dev/null 2>&1; echo; done';
     const runs = execFileSync(shell, ['-c', script, shell, ...texts], { encoding: 'utf8' }).split('\n');
@@ -389,7 +388,7 @@ describe('for any form, quoting and secret', () => {
     expect(runs.filter(Boolean).length).toBeGreaterThan(20);
   });
 
-  it('a redacted record is allowed only if the real command is, and otherwise denied or not judged', () => {
+  it('a redacted record is allowed only if the real command is, and otherwise denied or not judged', async () => {
     const placeholders = fc.constantFrom(
       '{}',
       "'{}'",
@@ -434,7 +433,7 @@ describe('for any form, quoting and secret', () => {
         }
       },
     );
-    fc.assert(property, { seed: SEED, numRuns: 2000 });
+    await fc.assert(property, { seed: SEED, numRuns: 2000 });
     expect(allowed).toBeGreaterThan(200);
   });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { MAX_VIOLATION_RECORD_BYTES, MAX_VIOLATION_RECORDS } from '../../resources/limits.ts';
 import type { ViolationRecord } from '../../resources/violation.ts';
@@ -48,9 +48,9 @@ const log = fc
   });
 
 describe('mergeViolationLogs', () => {
-  it('counts every entry once across overlapping batches', () => {
+  it('counts every entry once across overlapping batches', async () => {
     const pieces = fc.array(fc.tuple(fc.nat(12), fc.nat(12), fc.nat(1)), { maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(log, log, pieces, (one, two, cuts) => {
         const logs = [one, two];
         const read = [0, 0];
