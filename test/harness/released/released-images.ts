@@ -18,16 +18,18 @@ export async function buildRelease(release: UntaggedRelease): Promise<BuiltRelea
   const { version, commit } = release;
   const repository = `test.local/${commit.slice(0, 7)}`;
   const builder = version === '0.1.0' ? 'images/main.ts' : 'tools/release/images/main.ts';
+  // The builder puts the version of Node that runs it into the images, so use the Node that the release pins.
   const script = `
     npm ci --ignore-scripts --prefer-offline
+    npm rebuild node
     make -s -j2 -C bpf
     make -s -j2 -C agent/native
-    "$1" ${builder} --repository ${repository} --output .. ${PROGRAMS.join(' ')}`;
+    node_modules/node/bin/node ${builder} --repository ${repository} --output .. ${PROGRAMS.join(' ')}`;
   const make = async (output: string): Promise<void> => {
     const cwd = join(output, 'sources');
     await mkdir(cwd);
     await extractRelease(release, cwd);
-    await runHostCommand(['sh', '-ec', script, 'build', process.execPath], { cwd });
+    await runHostCommand(['sh', '-ec', script], { cwd });
     await rename(join(cwd, 'charts/runtime-enforcer'), join(output, 'chart'));
     await rm(cwd, { recursive: true });
   };

@@ -137,16 +137,15 @@ export async function writeStoredData(sources, version, directory) {
   );
   const { parseWorkloadPolicyProposal } = await load('workload-policy-proposal');
   const { policyObject, proposalObject } = await load('resource-arbitrary');
-  const sample = (arbitrary, parse, toObject) =>
-    fc
-      .sample(arbitrary, { numRuns: 2_000, seed: 1 })
+  const sample = async (arbitrary, parse, toObject) =>
+    (await fc.sample(arbitrary, { numRuns: 2_000, seed: 1 }))
       .map(parse)
       .filter(({ ok }) => ok)
       .map(({ value }) => JSON.stringify(toObject(value)));
   const fields = new Set();
   const resources = [
-    ...sample(policyObject, parseWorkloadPolicy, workloadPolicyObject),
-    ...sample(proposalObject, parseWorkloadPolicyProposal, workloadPolicyProposalObject),
+    ...(await sample(policyObject, parseWorkloadPolicy, workloadPolicyObject)),
+    ...(await sample(proposalObject, parseWorkloadPolicyProposal, workloadPolicyProposalObject)),
   ]
     .sort((one, other) => one.length - other.length)
     .filter((text) => {
