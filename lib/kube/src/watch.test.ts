@@ -44,8 +44,6 @@ describe('linesOf', () => {
 describe('eventOf', () => {
   const decoy = ',"managedFields":[';
   const text = fc.array(fc.constantFrom('"', '\\', '[', ']', ',', 'a', decoy)).map((parts) => parts.join(''));
-  // No key of an annotation needs an escape. JSON.parse of Node.js 24.21 can mistake such a key for one that it saw earlier.
-  const key = fc.array(fc.constantFrom('[', ']', ',', 'a', 'managedFields')).map((parts) => parts.join(''));
   const policy = (metadata: object) => ({
     apiVersion: 'example.com/v1',
     kind: 'Policy',
@@ -56,7 +54,7 @@ describe('eventOf', () => {
 
   it('leaves out managedFields and nothing else, whatever the texts contain', async () => {
     await fc.assert(
-      fc.property(fc.dictionary(key, text), fc.array(text), (annotations, keys) => {
+      fc.property(fc.dictionary(text, text), fc.array(text), (annotations, keys) => {
         const fieldsV1 = Object.fromEntries(keys.map((each) => [`v:${JSON.stringify(each)}`, {}]));
         const managedFields = keys.map((manager) => ({ manager, fieldsV1 }));
         const object = policy({ annotations, managedFields, finalizers: keys });
