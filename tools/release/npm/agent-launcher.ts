@@ -8,7 +8,10 @@ import { cacheDirectory } from '../../host/cache.ts';
 import { printProgress } from '../../host/progress.ts';
 
 const REQUIREMENTS =
-  'the agent is compiled at its first use, which needs Linux, make, g++, clang, llvm and libbpf-dev; install them, or use the Debian package';
+  'the agent is compiled at its first use, which needs Linux, make, g++ 11 or later, clang, llvm and libbpf-dev; install them, or use the Debian package';
+
+/** The addon runs where it is built, so it can use the shared libstdc++. Some hosts have no static libstdc++. */
+const MAKE_VARIABLES = ['NODE_MODULES=headers', 'LDFLAGS='];
 
 /** The directories of the package that have a Makefile. */
 const NATIVE_PARTS = [
@@ -50,7 +53,7 @@ function compile({ sources, builtFiles }: PackagedAgent, target: string): void {
     cpSync(sources, work, { recursive: true });
     for (const { directory, title } of NATIVE_PARTS) {
       printProgress(`compiling ${title}; only the first use does this`);
-      const { status } = spawnSync('make', ['-s', `-j${availableParallelism()}`, 'NODE_MODULES=headers'], {
+      const { status } = spawnSync('make', ['-s', `-j${availableParallelism()}`, ...MAKE_VARIABLES], {
         cwd: join(work, directory),
         // Send make's output to stderr, so that stdout carries only the agent's own output.
         stdio: ['ignore', 2, 2],
