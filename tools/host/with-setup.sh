@@ -149,7 +149,7 @@ has_needed_node() { [ "$purpose" = npm ] || [ -x node_modules/node/bin/node ]; }
 
 install_node_modules() {
   [ "$NODE_MODULES_STAMP" -nt package-lock.json ] && has_needed_node && return 0
-  command -v npm > /dev/null || fail "npm is missing" "apt-get install -y npm"
+  command -v npm > /dev/null || fail "npm is missing" "install Node 26"
   step "installing npm packages"
   npm ci --include=optional --no-progress --loglevel=error > "$CACHE/npm.log" 2>&1 || {
     tail -n 20 "$CACHE/npm.log" >&2
