@@ -23,8 +23,8 @@ import {
 } from './node-order.ts';
 
 const IDLE_SECONDS = 60;
-/** V8 returns the garbage of a busy period some 8 s after it. */
-const WARM_UP_MS = 15_000;
+/** V8 returns the garbage of a busy period some 30 s after it. */
+const WARM_UP_MS = 45_000;
 /** So many new agents are measured, because single runs vary by more than their distance from a limit. */
 const RUNS = { withoutPolicies: 5, withPolicies: 3 };
 const EDITS = 20;
