@@ -3,16 +3,16 @@
 # After you change a value, run `npm run generate`, which rewrites the tables of the manual.
 
 npm run bench -- node:
-  node.idle: 0.62
-  node.idle_20: 0.82
-  node.idle_100: 0.83
-  node.edit: 11.7
-  node.ready: 2565
-  node.ready_1000: 2634
-  node.first_pod: 43.3 # The fourth pod took 50.9.
-  node.start: 15.4 # The fourth container took 6.6.
-  node.working_set_mib: 93
-  node.working_set_20_mib: 106
+  node.idle: 0.48
+  node.idle_20: 0.72
+  node.idle_100: 1.11
+  node.edit: 11.8
+  node.ready: 2697
+  node.ready_1000: 2788
+  node.first_pod: 44 # The fourth pod took 51.5.
+  node.start: 15.3 # The fourth container took 6.4.
+  node.working_set_mib: 99
+  node.working_set_20_mib: 114
 
 npm run bench -- exec:
   exec.image_files.3: { '5.10': 315, '6.1': 399, '6.12': 278, '7.3': 316 }
@@ -243,7 +243,7 @@ npm run bench -- plugin:
   plugin.list_ms: 178
   plugin.complete_ms: 158
   plugin.list_10000_s: 0.94
-  plugin.size_mib: 106
+  plugin.size_mib: 119
   plugin.baseline_node_ms: 51
   plugin.baseline_server_ms: 3
 
