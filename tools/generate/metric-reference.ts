@@ -70,6 +70,7 @@ export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly 
     }),
   };
 }
+// oxlint-enable typescript/no-unsafe-never
 
 /**
  * Returns the metrics that `register` creates, by temporarily replacing `Registry.prototype.registerMetric`. The
