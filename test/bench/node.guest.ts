@@ -23,7 +23,7 @@ import {
 } from './node-order.ts';
 
 const IDLE_SECONDS = 60;
-/** V8 returns the garbage of a busy period some 30 s after it. */
+/** The wait before a measurement. V8 collects the garbage of a busy period some 30 s later, which must not count. */
 const WARM_UP_MS = 45_000;
 /** So many new agents are measured, because single runs vary by more than their distance from a limit. */
 const RUNS = { withoutPolicies: 5, withPolicies: 3 };

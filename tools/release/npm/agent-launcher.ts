@@ -10,7 +10,10 @@ import { printProgress } from '../../host/progress.ts';
 const REQUIREMENTS =
   'the agent is compiled at its first use, which needs Linux, make, g++ 11 or later, clang, llvm and libbpf-dev; install them, or use the Debian package';
 
-/** The addon runs where it is built, so it can use the shared libstdc++. Some hosts have no static libstdc++. */
+/**
+ * The variables for `make`. The empty `LDFLAGS` links the addon against the shared libstdc++, because some hosts have
+ * no static libstdc++. That is safe, because this addon runs only on the host that builds it.
+ */
 const MAKE_VARIABLES = ['NODE_MODULES=headers', 'LDFLAGS='];
 
 /** The directories of the package that have a Makefile. */
