@@ -1,4 +1,4 @@
-// Reads the list in which the agent says which containers must wait for it. lib/api/src/policy/gate-list.ts
+// Reads the list in which the agent says which containers must wait for it. agent/src/gate/gate-list.ts
 // writes the list, and explains its format.
 #pragma once
 

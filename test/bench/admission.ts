@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { REQUIRED_PLUGINS_ANNOTATION } from '@runtime-enforcer/api/platform/required-plugins';
+import { REQUIRED_PLUGINS_ANNOTATION } from '@runtime-enforcer/kubectl-plugin/doctor/required-plugins';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';

@@ -2,7 +2,7 @@
 // which the next step of a workload depends, must not hold such an exec against the workload.
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
-import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
+import type { ListedWorkload } from '../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
 
 const TOOL = ['/data/tool', { fileState: 'Volume' }] as const;

@@ -5,7 +5,7 @@ import {
 } from '@runtime-enforcer/api/resources/container-event';
 import { expect, it } from 'vitest';
 import type { PrintedFinding } from '../../kubectl-plugin/src/doctor/printed-finding.ts';
-import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
+import type { ListedWorkload } from '../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 
 const REFUSES = 'protect mode refuses to start its pods, because the agent cannot check them';

@@ -2,7 +2,7 @@
 // unprepared. The YAML and the administrator's commands come from the manual, or from what the plugin prints.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findBlockedWorkload } from '@runtime-enforcer/api/advice/unprepared-release';
+import { findBlockedWorkload } from '@runtime-enforcer/kubectl-plugin/advice/unprepared-release';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createStoredDefault } from '@runtime-enforcer/kubectl-plugin/testing/namespace-default';

@@ -1,7 +1,7 @@
 // A NEXT STEP that begins with kubectl asks no question, so it must be a rollout that leaves a pod running.
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
-import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
+import type { ListedWorkload } from '../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import type { DeployOptions } from '../harness/memory-cluster/workload-manifest.ts';
 import { monitor, viewOf } from './rounds/scene.ts';

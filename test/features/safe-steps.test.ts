@@ -2,7 +2,7 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import type { PrintedFinding } from '../../kubectl-plugin/src/doctor/printed-finding.ts';
-import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
+import type { ListedWorkload } from '../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import { MESH_LABEL, MESH_SIDECAR } from '../harness/memory-cluster/workload-objects.ts';
 import {

@@ -3,7 +3,7 @@ import { listExceptions } from '@runtime-enforcer/api/policy/exceptions/exceptio
 import { API_VERSION, MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { clusterPolicyOf } from '../../kubectl-plugin/src/cluster/objects.ts';
-import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
+import type { ListedWorkload } from '../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { parseAction } from '../../kubectl-plugin/src/ui/server/actions.ts';
 import { runAction } from '../../kubectl-plugin/src/ui/server/run-action.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';

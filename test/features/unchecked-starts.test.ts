@@ -4,7 +4,7 @@ import { KernelBinder } from '@runtime-enforcer/agent/containers/kernel-binder';
 import { readFileSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { PrintedFinding } from '../../kubectl-plugin/src/doctor/printed-finding.ts';
-import { explainState } from '../../kubectl-plugin/src/output/workload-row.ts';
+import { explainState } from '../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import { viewOf } from './rounds/scene.ts';
 

@@ -1,7 +1,7 @@
 // `workloads`, `doctor` and the page show the verdict of the preview, and who waits.
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { expect, it } from 'vitest';
-import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
+import type { ListedWorkload } from '../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import { shell, startRecording, viewOf } from './rounds/scene.ts';
 

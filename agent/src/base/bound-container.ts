@@ -3,7 +3,7 @@
 // The eBPF program finds a container in the BPF map `containers`. The container has one entry there for each policy
 // that the kernel enforces on it, and the code calls the index of such an entry a "slot".
 
-import type { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
+import type { ContainerCredentials } from './container-credentials.ts';
 import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import type { InitTimes } from '@runtime-enforcer/api/policy/init-runs';

@@ -11,7 +11,7 @@ import {
   toPolicyCopy,
   WITHOUT_EXCEPTIONS,
 } from '@runtime-enforcer/api/policy/cluster-policy';
-import { listModesOfCopies } from '@runtime-enforcer/api/policy/gate-list';
+import { listModesOfCopies } from '../gate/gate-list.ts';
 import { CLUSTER_WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import {
   type ClusterWorkloadPolicy,

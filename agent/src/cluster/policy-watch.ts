@@ -15,7 +15,7 @@ import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_COPY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
-import type { GatedPolicy } from '@runtime-enforcer/api/policy/gate-list';
+import type { GatedPolicy } from '../gate/gate-list.ts';
 import { toRevision } from '@runtime-enforcer/api/policy/policy-digest';
 import { MANAGED_POLICY_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';

@@ -1,7 +1,7 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { GatedPolicy } from '@runtime-enforcer/api/policy/gate-list';
+import type { GatedPolicy } from './gate-list.ts';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { expect, it, onTestFinished } from 'vitest';

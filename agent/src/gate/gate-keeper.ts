@@ -4,12 +4,7 @@
 import { hash } from 'node:crypto';
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { listExemptNamespaces } from '@runtime-enforcer/api/policy/gate-exemptions';
-import {
-  changesWithTime,
-  formatGateList,
-  type GatedPolicy,
-  keepsGateRules,
-} from '@runtime-enforcer/api/policy/gate-list';
+import { changesWithTime, formatGateList, type GatedPolicy, keepsGateRules } from './gate-list.ts';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';

@@ -1,4 +1,4 @@
-import { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
+import { ContainerCredentials } from '../base/container-credentials.ts';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { BoundContainer, ContainerPolicy } from '../base/bound-container.ts';
 import { fakeContainer, fakeReporting } from '../testing/fake-kernel.ts';

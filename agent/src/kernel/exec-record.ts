@@ -1,7 +1,7 @@
 // Reads the records that the BPF program writes to its ring buffers, and decodes them. bpf/abi.h defines their layout.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
-import type { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
+import type { ContainerCredentials } from '../base/container-credentials.ts';
 import { redactArguments } from '@runtime-enforcer/api/credentials/redaction';
 import { displayExecutable } from '@runtime-enforcer/api/paths/executable-path';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
+import { ContainerCredentials } from '../base/container-credentials.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { drawnEnvironment, receiveContainer } from '../testing/drawn-environments.ts';

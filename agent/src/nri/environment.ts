@@ -3,7 +3,7 @@
 // Synchronize can hold a million variables. Creating a buffer for each of them would take most of the time that the
 // runtime allows for the reply.
 
-import { CredentialCandidates, isSearchPath } from '@runtime-enforcer/api/credentials/credential-candidates';
+import { CredentialCandidates, isSearchPath } from './credential-candidates.ts';
 import protobuf from 'protobufjs/light.js';
 
 /** The protobuf tag that precedes each variable: field 8 of `Container`, with the wire type "length-delimited". */

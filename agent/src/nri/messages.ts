@@ -1,7 +1,7 @@
 // Encodes and decodes the NRI messages that the agent uses, and converts them to pods and containers.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
-import type { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
+import type { ContainerCredentials } from '../base/container-credentials.ts';
 import protobuf from 'protobufjs/light.js';
 import { EnvironmentReader, readEnvironment, toBuffer } from './environment.ts';
 import { descriptor, type Messages } from './gen/descriptor.ts';

@@ -8,10 +8,7 @@ import {
   GRANTED_BY_ANNOTATION,
 } from '@runtime-enforcer/api/resources/api-names';
 import { type SpecChange, toUserName } from '@runtime-enforcer/api/resources/authors';
-import {
-  acknowledgementRequests,
-  authorAnnotation,
-} from '@runtime-enforcer/api/status/violations/acknowledgement';
+import { acknowledgementRequests, authorAnnotation } from '../status/merging/acknowledgement.ts';
 import { recordExceptionAuthors } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { listExceptionKeys } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';

@@ -3,7 +3,7 @@
 
 import { toUserName } from '@runtime-enforcer/api/resources/authors';
 import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
-import type { ExecSession } from '@runtime-enforcer/api/status/violations/exec-sessions';
+import type { ExecSession } from '../status/merging/exec-sessions.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, PODS } from '@runtime-enforcer/kube/resource-path';

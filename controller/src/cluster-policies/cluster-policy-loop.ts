@@ -20,10 +20,7 @@ import {
 } from '@runtime-enforcer/api/resources/cluster-policy-status';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { parseWith, preserving } from '@runtime-enforcer/api/schema/validators';
-import {
-  type StateInNamespace,
-  summarizeNamespaces,
-} from '@runtime-enforcer/api/status/workloads/namespace-summary';
+import { type StateInNamespace, summarizeNamespaces } from './namespace-summary.ts';
 import {
   temporaryDigestOf,
   withObservedExceptions,

@@ -2,15 +2,12 @@
 // result for an unchanged spec, and can parse in short steps between which the event loop answers webhooks.
 
 import { isDeepStrictEqual } from 'node:util';
-import {
-  acknowledgementRequests,
-  type AcknowledgementRequest,
-} from '@runtime-enforcer/api/status/violations/acknowledgement';
+import { acknowledgementRequests, type AcknowledgementRequest } from './merging/acknowledgement.ts';
 import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { pickAuthorAnnotations } from '@runtime-enforcer/api/policy/exceptions/authorship';
 import { digestInSteps } from '@runtime-enforcer/api/policy/policy-digest';
-import type { SpecReading } from '@runtime-enforcer/api/status/merge-status';
+import type { SpecReading } from './merging/merge-status.ts';
 import { differsOnlyInExceptions } from '@runtime-enforcer/api/status/nodes/observed-rules';
 import { addLosses } from '@runtime-enforcer/api/status/violations/lost-evidence';
 import { findLossesOfEdit, hasUnseenEdit } from '@runtime-enforcer/api/status/violations/narrowed-rules';

@@ -15,9 +15,9 @@ import { type ImplicitRole, rolesOf, selectedKeys } from '@runtime-enforcer/api/
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { mayHaveApplied } from '@runtime-enforcer/api/status/nodes/confirmation';
-import type { StatusInput } from '@runtime-enforcer/api/status/merge-status';
+import type { StatusInput } from './merging/merge-status.ts';
 import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
-import type { ViolatedPolicy } from '@runtime-enforcer/api/status/workloads/workload-reports';
+import type { ViolatedPolicy } from './pods/workload-reports.ts';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
 import { asksToBeImplicit, type KnownPolicy, statusOf, storedPods, toKnownPolicy } from './known-policy.ts';

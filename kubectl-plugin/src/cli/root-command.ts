@@ -9,7 +9,7 @@ import {
   VIOLATION_FILTERS,
   YES,
 } from '../base/option-spec.ts';
-import { STATES } from '../output/workload-row.ts';
+import { STATES } from '../model/workload-row.ts';
 import type { CommandSpec } from './command-spec.ts';
 import { IMAGE_COMMANDS } from './image-commands.ts';
 import { POLICY_COMMANDS } from './policy-commands.ts';

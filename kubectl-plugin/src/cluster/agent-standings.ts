@@ -1,10 +1,6 @@
 // Reads from the agents' pods and metrics which agents serve their nodes, and which are on standby or barred.
 
-import {
-  type AgentStanding,
-  agentStanding,
-  type SeenAgent,
-} from '@runtime-enforcer/api/status/nodes/agent-standing';
+import { type AgentStanding, agentStanding, type SeenAgent } from './agent-standing.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { createdMsOf, type Pod } from '../base/kube-types.ts';

@@ -150,7 +150,7 @@ export function findTool({
 export async function toFileLines(policy: Stored): Promise<readonly Verbatim[]> {
   const [{ yamlText }, { toExported }] = await Promise.all([
     import('@runtime-enforcer/api/schema/yaml-text'),
-    import('@runtime-enforcer/api/resources/exported-policy'),
+    import('./exported-policy.ts'),
   ]);
   // After an edit by the plugin, the policy can have fields whose value is undefined. Converting it to JSON and back
   // removes those fields before the YAML is written.

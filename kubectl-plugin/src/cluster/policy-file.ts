@@ -6,7 +6,7 @@ import {
   WORKLOAD_POLICY_KIND,
   WORKLOAD_POLICY_PROPOSAL_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
-import { POLICY_TEST_KIND } from '@runtime-enforcer/api/policy/policy-test';
+import { POLICY_TEST_KIND } from '../explain/policy-test.ts';
 import { formatDocumentError, parseResources } from '@runtime-enforcer/api/resources/policy-document';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';

@@ -1,7 +1,7 @@
 // This file finds the spec fields that a commit to git cannot remove from a policy, because another field manager, such
 // as the controller during a promotion, wrote them first. The sync of such a commit succeeds, but a path that the
 // commit removed stays allowed.
-import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
+import { toExported } from './exported-policy.ts';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
 import { shortList } from '../output/named.ts';

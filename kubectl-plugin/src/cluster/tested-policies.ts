@@ -1,6 +1,6 @@
 // Loads the policies that PolicyTests refer to.
 import { readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
-import type { PolicyTest, TestedPolicy } from '@runtime-enforcer/api/policy/policy-test';
+import type { PolicyTest, TestedPolicy } from '../explain/policy-test.ts';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { type Manifest, parseManifest, readManifests } from '../base/manifest-files.ts';

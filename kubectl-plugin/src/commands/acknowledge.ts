@@ -6,7 +6,7 @@ import { formatTable } from '../output/table.ts';
 import { planAcknowledgements, selectViolations } from '../plans/rules/acknowledgement.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { CONTINUE } from '../plans/plan.ts';
-import { readViolationFilter } from '../views/violations/violation-filter.ts';
+import { readViolationFilter } from '../model/violation-filter.ts';
 import { violationColumns } from '../views/violations/violation-table.ts';
 import { findPolicies } from '../cluster/policy-lookup.ts';
 

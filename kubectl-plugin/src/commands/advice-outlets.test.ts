@@ -1,5 +1,5 @@
 // Crosses every place that gives advice with the situations in which advice can go wrong, and follows each printed command.
-// Each difference between two places is a row of lib/api/src/advice/outlets.ts.
+// Each difference between two places is a row of kubectl-plugin/src/advice/outlets.ts.
 import { execFileSync } from 'node:child_process';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { decideRecorded, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';

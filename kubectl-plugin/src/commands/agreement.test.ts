@@ -3,13 +3,13 @@ import { execsOfViolations, simulate } from '@runtime-enforcer/api/learning/simu
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { readClusterPolicy, toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
-import type { PolicyDifference } from '@runtime-enforcer/api/policy/changes/policy-difference';
+import type { PolicyDifference } from '../rules/policy-difference.ts';
 import { API_VERSION, MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Parsed } from '@runtime-enforcer/api/schema/field-error';
-import { decideExec } from '@runtime-enforcer/api/status/workloads/exec-decision';
+import { decideExec } from '../explain/exec-decision.ts';
 import { isAllowedNow } from '@runtime-enforcer/api/status/violations/violation-status';
 import { stateOfPod } from '@runtime-enforcer/api/status/workloads/workload-state';
 import {
@@ -23,7 +23,7 @@ import {
 import { afterEach, expect, it, vi } from 'vitest';
 import { POLICIES, policyOf } from '../cluster/objects.ts';
 import type { Report } from '../drafts/workload-check.ts';
-import { ACTION_NAMES } from '../output/words.ts';
+import { ACTION_NAMES } from '../views/words.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import { BASE_FILES, exampleTemplate, writeImage, writeManifests } from '../testing/image-example.ts';
 import { listAllowCommands } from '../views/advice/next-steps.ts';

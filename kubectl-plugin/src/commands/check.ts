@@ -1,5 +1,5 @@
 import { writeFile } from 'node:fs/promises';
-import { describeListedCredentials } from '@runtime-enforcer/api/credentials/listed-credentials';
+import { describeListedCredentials } from '../rules/listed-credentials.ts';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';

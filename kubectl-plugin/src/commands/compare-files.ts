@@ -6,7 +6,7 @@ import {
   clusterWorkloadPolicyObject,
   parseClusterWorkloadPolicy,
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
-import { toComparableText } from '@runtime-enforcer/api/resources/exported-policy';
+import { toComparableText } from '../cluster/exported-policy.ts';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { formatDocumentError, parseResources } from '@runtime-enforcer/api/resources/policy-document';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -34,7 +34,7 @@ import {
   storedExceptionsOf,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { previewClusterFileDenials, previewFileDenials } from '../plans/protect/file-denials.ts';
-import { diffTemporaryExceptions } from '../views/exceptions/applied-exceptions.ts';
+import { diffTemporaryExceptions } from '../rules/applied-exceptions.ts';
 
 interface FileComparison {
   readonly path: string;

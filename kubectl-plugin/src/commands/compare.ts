@@ -2,11 +2,7 @@ import { stat } from 'node:fs/promises';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import {
-  comparePolicies,
-  compareWithProposal,
-  type PolicyDifference,
-} from '@runtime-enforcer/api/policy/changes/policy-difference';
+import { comparePolicies, compareWithProposal, type PolicyDifference } from '../rules/policy-difference.ts';
 import { describePodScope } from '@runtime-enforcer/api/policy/changes/compared-scopes';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { WrittenRules } from '@runtime-enforcer/api/policy/effective-rules';
@@ -29,7 +25,7 @@ import { findPolicy } from '../cluster/policy-lookup.ts';
 import { previewFileDenials } from '../plans/protect/file-denials.ts';
 import { diffFiles, warnOfSecondOwner } from './compare-files.ts';
 import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/changes/temporary-changes';
-import { diffTemporaryExceptions } from '../views/exceptions/applied-exceptions.ts';
+import { diffTemporaryExceptions } from '../rules/applied-exceptions.ts';
 
 /** Implements `policy diff POLICY [PROPOSAL]`, which shows what a proposal or a file would change in a policy. */
 export const diffPolicy: RunCommand = async (context, [operand = '', other], options) => {

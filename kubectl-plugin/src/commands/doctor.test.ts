@@ -1,4 +1,4 @@
-import { REQUIRED_PLUGINS_ANNOTATION } from '@runtime-enforcer/api/platform/required-plugins';
+import { REQUIRED_PLUGINS_ANNOTATION } from '../doctor/required-plugins.ts';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { NODES, PODS, POLICIES } from '../cluster/objects.ts';

@@ -1,6 +1,6 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
-import type { NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import type { NarrowScope } from '../evidence/narrow-scope.ts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { UsageError } from '../base/plugin-error.ts';
@@ -17,7 +17,7 @@ import { planBulkAllow } from '../plans/rules/bulk-allow.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
 import { parseEnd, toTimestamp } from '../base/duration.ts';
-import { resolveWorkloadOption } from '../views/workloads/workload-names.ts';
+import { resolveWorkloadOption } from '../model/workload-names.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
 /**

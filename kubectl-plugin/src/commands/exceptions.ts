@@ -17,7 +17,7 @@ import {
 import { inNamespace } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { fetchCheckedContainers, findCovered } from '../views/exceptions/exception-coverage.ts';
+import { fetchCheckedContainers, findCovered } from '../model/exception-coverage.ts';
 
 interface ExceptionRow extends ListedException {
   /** The number of containers that the exception covers now. It is absent if the user may not list pods. */

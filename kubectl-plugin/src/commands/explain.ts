@@ -5,9 +5,9 @@ import {
   isProductPod,
   isTrial,
 } from '@runtime-enforcer/api/policy/applied-policies';
-import { findDebugAccess } from '@runtime-enforcer/api/policy/debug-container';
+import { findDebugAccess } from '../explain/debug-container.ts';
 import { readLatestInitStart } from '@runtime-enforcer/api/policy/init-runs';
-import { describeLink, recordsOf } from '@runtime-enforcer/api/policy/links';
+import { describeLink, recordsOf } from '../evidence/links.ts';
 import { toCallFacts, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { execCaller, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
@@ -18,24 +18,17 @@ import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { mayStandFor } from '@runtime-enforcer/api/shell/redaction-mark';
-import {
-  describeAnswer,
-  type ExecDecision,
-  decideExec,
-} from '@runtime-enforcer/api/status/workloads/exec-decision';
+import { describeAnswer, type ExecDecision, decideExec } from '../explain/exec-decision.ts';
 import {
   type ContainerEvent,
   imagesOf,
   otherImageName,
 } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { PodWorkload, WorkloadReference } from '@runtime-enforcer/api/resources/workload';
-import type { ExecQuery, PodVolume } from '@runtime-enforcer/api/status/workloads/known-file';
+import type { ExecQuery, PodVolume } from '../explain/known-file.ts';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import {
-  NamespaceEvidence,
-  type ViolationEvidence,
-} from '@runtime-enforcer/api/status/violations/violation-evidence';
+import { NamespaceEvidence, type ViolationEvidence } from '../evidence/violation-evidence.ts';
 import { escapeLine, type Line } from '../base/line.ts';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
@@ -54,14 +47,9 @@ import {
 } from '../cluster/objects.ts';
 import { containerNames, splitTypeAndName } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { findSelectedExclusion, uncheckedReason } from '../views/pods/pod-protection.ts';
-import { findInitFilling, mountOf } from '../views/pods/pod-volumes.ts';
-import {
-  findAgents,
-  findContainerEvents,
-  listPodsByName,
-  listPolicies,
-} from '../views/pods/protection-facts.ts';
+import { findSelectedExclusion, uncheckedReason } from '../model/pod-protection.ts';
+import { findInitFilling, mountOf } from '../model/pod-volumes.ts';
+import { findAgents, findContainerEvents, listPodsByName, listPolicies } from '../model/protection-facts.ts';
 import { formatParagraphs, formatBranches, type Paragraph } from '../output/paragraphs.ts';
 import type { NamespacePods } from '../views/advice/attack-response.ts';
 import { describeFoundRunning, describeGaps } from '../views/violations/undenied-runs.ts';
@@ -73,12 +61,12 @@ import {
   toBranches,
 } from '../views/advice/next-steps.ts';
 import { describeDebugAccess, adviseNow } from '../views/advice/violation-remedies.ts';
-import { findWorkloadPod, resolveWorkload } from '../views/workloads/workload-names.ts';
+import { findWorkloadPod, resolveWorkload } from '../model/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
-import { withImageReasons } from '../views/exceptions/lasting-scope.ts';
+import { withImageReasons } from '../model/lasting-scope.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
-import type { Advice } from '@runtime-enforcer/api/advice/adviser';
+import type { Advice } from '../advice/adviser.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 import { pluginPrefix } from '../base/programs.ts';
 import { adviseOnReleases, withoutRecording } from '../views/advice/release-steps.ts';

@@ -2,10 +2,10 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import { describeListedCredentials } from '@runtime-enforcer/api/credentials/listed-credentials';
+import { describeListedCredentials } from '../rules/listed-credentials.ts';
 import { promote, shortName } from '@runtime-enforcer/api/learning/promotion';
 import { POLICY_NAME_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
-import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
+import { toExported } from '../cluster/exported-policy.ts';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -34,9 +34,9 @@ import {
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { counted, named } from '../output/named.ts';
 import { preparePromotion, type Promotion } from '../plans/proposals/promotion.ts';
-import { listPodSpecs, type PodSpecOf } from '../views/proposals/proposal-pod-specs.ts';
-import { summarizeProposal } from '../views/proposals/proposal-summary.ts';
-import { findUnusualPaths } from '../views/proposals/unusual-paths.ts';
+import { listPodSpecs, type PodSpecOf } from '../model/proposal-pod-specs.ts';
+import { summarizeProposal } from '../review/proposal-summary.ts';
+import { findUnusualPaths } from '../review/unusual-paths.ts';
 import { describeCommit } from '../views/workloads/binding-step.ts';
 import { readPromotion } from './promote.ts';
 

@@ -29,9 +29,9 @@ import {
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { parseOutputFormat, printObjects, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { listPodSpecs } from '../views/proposals/proposal-pod-specs.ts';
-import { summarizeProposal } from '../views/proposals/proposal-summary.ts';
-import { fetchPodCounts } from '../views/pods/protection-facts.ts';
+import { listPodSpecs } from '../model/proposal-pod-specs.ts';
+import { summarizeProposal } from '../review/proposal-summary.ts';
+import { fetchPodCounts } from '../model/protection-facts.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
 
 interface Listing {

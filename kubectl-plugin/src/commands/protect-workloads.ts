@@ -20,7 +20,7 @@ import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
 import { pluginPrefix } from '../base/programs.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protect/protection-writes.ts';
 import { type CheckedWorkload, previewFirstStarts, previewRestarts } from '../plans/protect/unseen-starts.ts';
-import { rulesSinceOf } from '../views/workloads/workload-readiness.ts';
+import { rulesSinceOf } from '../forecast/workload-readiness.ts';
 import { findRemainingDenials, inMonitorMode } from '../plans/unprotect/remaining-denials.ts';
 import { describeDenying } from '../plans/unprotect/unprotection.ts';
 import {
@@ -39,14 +39,14 @@ import {
   type WorkloadStep,
 } from '../plans/protect/workload-steps.ts';
 import { operandOf } from '../plans/steps/step.ts';
-import type { WorkloadDetails } from '../views/workloads/workload-rows.ts';
+import type { WorkloadDetails } from '../model/workload-rows.ts';
 import {
   planTemporaryMonitor,
   readMonitorRequest,
   withMissingCopies,
 } from '../plans/unprotect/temporary-monitor.ts';
-import { findNamedPods, resolveWorkload, workloadNotFound } from '../views/workloads/workload-names.ts';
-import { listWorkloads } from '../views/workloads/workload-pods.ts';
+import { findNamedPods, resolveWorkload, workloadNotFound } from '../model/workload-names.ts';
+import { listWorkloads } from '../model/workload-pods.ts';
 import type { Note } from '../base/terminal.ts';
 
 interface ProtectRequest {

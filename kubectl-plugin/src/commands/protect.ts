@@ -29,7 +29,7 @@ import {
 import { parseSetting } from '../rules/setting-text.ts';
 import { planClusterEasing, planClusterRelease } from '../plans/unprotect/cluster-unprotection.ts';
 import { planClusterPause } from '../plans/unprotect/cluster-pause.ts';
-import { listPolicies } from '../views/pods/protection-facts.ts';
+import { listPolicies } from '../model/protection-facts.ts';
 
 export const protectCluster = createWriteCommand(PROTECTING, async (context, _operands, options) => {
   const protection = readProtection(context, options);

@@ -1,5 +1,5 @@
 import { learningCoverage, type ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
-import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
+import { reviewPatterns } from '../review/pattern-review.ts';
 import {
   type Concern,
   type ReviewedPath,
@@ -8,12 +8,7 @@ import {
   WARNINGS,
   type ProposalReview,
 } from '@runtime-enforcer/api/learning/proposal-review';
-import {
-  CONCERN_MESSAGES,
-  ruleWarnings,
-  suggestionNotes,
-  volumeGaps,
-} from '@runtime-enforcer/api/learning/proposal-messages';
+import { CONCERN_MESSAGES, ruleWarnings, suggestionNotes, volumeGaps } from '../review/proposal-messages.ts';
 import { strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
 import {
   proposeConditions,
@@ -32,7 +27,7 @@ import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable, type Column } from '../output/table.ts';
 import { compareWithDraft } from '../plans/proposals/proposal-draft.ts';
 import { toExportCommand } from '../views/workloads/binding-step.ts';
-import { treeNotes, restrictionNotes } from '../views/proposals/proposal-conditions.ts';
+import { treeNotes, restrictionNotes } from '../review/proposal-conditions.ts';
 import {
   coverageNotes,
   dangerNotes,

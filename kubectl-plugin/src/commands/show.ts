@@ -24,7 +24,7 @@ import { POLICIES, policyOf, statusErrorOf, typeName, withReadStatus } from '../
 import { policyName } from '../cluster/resource-names.ts';
 import { counted, shortList } from '../output/named.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
-import { fetchPodCounts, findInstallation, listNeighbours } from '../views/pods/protection-facts.ts';
+import { fetchPodCounts, findInstallation, listNeighbours } from '../model/protection-facts.ts';
 import { remedyNotes } from '../views/advice/next-steps.ts';
 import { formatViolations } from '../views/violations/violation-table.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';

@@ -18,9 +18,9 @@ import { findStartedWithoutAgent } from '../doctor/unchecked-containers.ts';
 import { counted, inNamespace, shortList } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { STATE_NAMES } from '../output/workload-row.ts';
-import { type PodAndState, assessPods, policyNamesOf } from '../views/pods/pod-protection.ts';
-import { fetchProtectionFacts } from '../views/pods/protection-facts.ts';
+import { STATE_NAMES } from '../model/workload-row.ts';
+import { type PodAndState, assessPods, policyNamesOf } from '../model/pod-protection.ts';
+import { fetchProtectionFacts } from '../model/protection-facts.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
 const POD_STATES = [

@@ -6,7 +6,7 @@ import {
   POLICY_TEST_KIND,
   type PolicyTestCase,
   runPolicyTest,
-} from '@runtime-enforcer/api/policy/policy-test';
+} from '../explain/policy-test.ts';
 import {
   API_VERSION,
   CLUSTER_WORKLOAD_POLICY_KIND,

@@ -5,7 +5,7 @@ import { PODS, POLICIES, PROPOSALS } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
 import { componentPod } from '../testing/component-pod.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
-import { toAgentFacts } from '../views/pods/protection-facts.ts';
+import { toAgentFacts } from '../model/protection-facts.ts';
 
 const RULES = { rulesByContainer: { app: { executables: { allowed: ['/app'] } } } };
 const VIOLATION = {

@@ -9,7 +9,7 @@ import {
   type AbsentWorkload,
   listAbsentNotes,
   summarizeAbsentWorkloads,
-} from '../output/absent-workloads.ts';
+} from '../forecast/absent-workloads.ts';
 import { formatCsv } from '../output/csv.ts';
 import { inNamespace, shortList } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
@@ -20,17 +20,16 @@ import {
   CSV_COLUMNS,
   type ListedWorkload,
   READINESS_COLUMNS,
-  STATES,
   WORKLOAD_COLUMNS,
-  type WorkloadState,
-} from '../output/workload-row.ts';
+} from '../forecast/listed-workload.ts';
+import { STATES, type WorkloadState } from '../model/workload-row.ts';
 import type { Column } from '../output/table.ts';
-import { hasNote } from '../output/workload-notes.ts';
-import { fitWorkloadTable } from '../output/workload-table.ts';
+import { hasNote } from '../model/workload-notes.ts';
+import { fitWorkloadTable } from '../views/workloads/workload-table.ts';
 import { listAbsentSteps, listWorkloadSteps } from '../plans/steps/listed-steps.ts';
 import { withSteps } from '../plans/protect/readiness-steps.ts';
-import { fetchClusterPolicies, listReadiness } from '../views/workloads/listed-readiness.ts';
-import { fetchWorkloadFacts, HIDDEN_EVENTS_WARNING } from '../views/pods/protection-facts.ts';
+import { fetchClusterPolicies, listReadiness } from '../forecast/listed-readiness.ts';
+import { fetchWorkloadFacts, HIDDEN_EVENTS_WARNING } from '../model/protection-facts.ts';
 import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/workloads/unlistable-workloads.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 

@@ -1,4 +1,4 @@
-import { describeListedCredentials } from '@runtime-enforcer/api/credentials/listed-credentials';
+import { describeListedCredentials } from '../rules/listed-credentials.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findTemporaryProblem } from '@runtime-enforcer/api/policy/cluster-policy';
 import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
@@ -17,12 +17,8 @@ import { isNamespaced, clusterPolicyOf } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { monitorCommand } from '../views/advice/release-steps.ts';
-import {
-  type CheckedContainers,
-  findCovered,
-  listCheckedContainers,
-} from '../views/exceptions/exception-coverage.ts';
-import { isParsed, orError } from '../views/pods/protection-facts.ts';
+import { type CheckedContainers, findCovered, listCheckedContainers } from '../model/exception-coverage.ts';
+import { isParsed, orError } from '../model/protection-facts.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';

@@ -8,12 +8,12 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
-import type { LeftoverExceptions } from '../views/exceptions/deleted-namespaces.ts';
+import type { LeftoverExceptions } from '../model/deleted-namespaces.ts';
 import type { Replacement } from '../views/workloads/binding-step.ts';
-import type { WorkloadRow } from '../output/workload-row.ts';
-import type { ForecastDenial } from '../views/workloads/denial-forecast.ts';
-import type { NamedReadiness } from '../views/workloads/listed-readiness.ts';
-import type { PodAndState } from '../views/pods/pod-protection.ts';
+import type { WorkloadRow } from '../model/workload-row.ts';
+import type { ForecastDenial } from '../forecast/denial-forecast.ts';
+import type { NamedReadiness } from '../forecast/listed-readiness.ts';
+import type { PodAndState } from '../model/pod-protection.ts';
 import type { PodOwners } from '../cluster/pod-owners.ts';
 
 export type CustomResource = Stored<Partial<V1CustomResourceDefinition>>;

@@ -35,12 +35,12 @@ import {
   findContainerEvents,
   parsePolicies,
   toAgentFacts,
-} from '../views/pods/protection-facts.ts';
+} from '../model/protection-facts.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { reportError } from '../base/error-text.ts';
 import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import type { Event, Pod, Stored } from '../base/kube-types.ts';
-import { podProtections } from '../views/pods/pod-protection.ts';
+import { podProtections } from '../model/pod-protection.ts';
 import { separateExcludedNodes } from './excluded-nodes.ts';
 import {
   type ClusterFacts,

@@ -1,15 +1,11 @@
-import {
-  AGENT_PLUGIN,
-  pluginRequirement,
-  REQUIRED_PLUGINS_ANNOTATION,
-} from '@runtime-enforcer/api/platform/required-plugins';
+import { AGENT_PLUGIN, pluginRequirement, REQUIRED_PLUGINS_ANNOTATION } from './required-plugins.ts';
 import { groupsOf } from '../base/groups.ts';
 import { isFinished, type Pod, textsOf } from '../base/kube-types.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
 import { toExportCommand } from '../views/workloads/binding-step.ts';
-import type { PodAndState } from '../views/pods/pod-protection.ts';
+import type { PodAndState } from '../model/pod-protection.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 

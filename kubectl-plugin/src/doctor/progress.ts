@@ -1,6 +1,6 @@
 // This file distinguishes changes that are still in progress from faults, so that `doctor` does not report a rollout or
 // a new node that is progressing normally.
-import type { AgentStanding } from '@runtime-enforcer/api/status/nodes/agent-standing';
+import type { AgentStanding } from '../cluster/agent-standing.ts';
 import { agentStandings, nodesWithServingAgent } from '../cluster/agent-standings.ts';
 import { isReady, isTerminating, nodeOf } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';

@@ -7,15 +7,15 @@ import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { pluginPrefix } from '../base/programs.ts';
 import { clusterPolicyOf, listObjects } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
-import { CAUSE_NAMES } from '../output/readiness.ts';
-import { findLeftoverExceptions, type LeftoverExceptions } from '../views/exceptions/deleted-namespaces.ts';
+import { CAUSE_NAMES } from '../forecast/readiness-report.ts';
+import { findLeftoverExceptions, type LeftoverExceptions } from '../model/deleted-namespaces.ts';
 import {
   fetchClusterPolicies,
   hasUntilReady,
   listReadiness,
   type NamedReadiness,
-} from '../views/workloads/listed-readiness.ts';
-import { fetchWorkloadFacts, isParsed, orError } from '../views/pods/protection-facts.ts';
+} from '../forecast/listed-readiness.ts';
+import { fetchWorkloadFacts, isParsed, orError } from '../model/protection-facts.ts';
 import { type ClusterFacts, describeUnreadable, type Finding, itemsOf } from './facts.ts';
 
 const LISTING = 'workloads -A -o wide';

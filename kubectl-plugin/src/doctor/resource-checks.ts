@@ -1,4 +1,4 @@
-import { describeGaps, volumeGaps } from '@runtime-enforcer/api/learning/proposal-messages';
+import { describeGaps, volumeGaps } from '../review/proposal-messages.ts';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/learning/promotion';
@@ -25,7 +25,7 @@ import {
 } from './facts.ts';
 import { checkContainerNames } from './container-names.ts';
 import { findLostProtection } from './lost-protection.ts';
-import type { PodAndState } from '../views/pods/pod-protection.ts';
+import type { PodAndState } from '../model/pod-protection.ts';
 import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
 import { checkPods, checkRequiredPlugins } from './pod-checks.ts';
 import { checkAutoBinding, checkTemplatePolicies, isActiveAndUnowned } from './template-checks.ts';

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { Pod } from '../base/kube-types.ts';
 import { policyOf } from '../cluster/objects.ts';
 import { findings, healthy, known, METRICS, node, pod } from '../testing/doctor-facts.ts';
-import { podProtections } from '../views/pods/pod-protection.ts';
+import { podProtections } from '../model/pod-protection.ts';
 import type { ClusterFacts } from './facts.ts';
 import { servedNodes } from './progress.ts';
 

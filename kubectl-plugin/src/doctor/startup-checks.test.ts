@@ -1,4 +1,4 @@
-import { REQUIRED_PLUGINS_ANNOTATION } from '@runtime-enforcer/api/platform/required-plugins';
+import { REQUIRED_PLUGINS_ANNOTATION } from './required-plugins.ts';
 import { describe, expect, it } from 'vitest';
 import { findings, healthy, known, node, pod } from '../testing/doctor-facts.ts';
 import type { ClusterFacts } from './facts.ts';

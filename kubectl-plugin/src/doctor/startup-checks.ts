@@ -3,7 +3,7 @@ import {
   parseNodeRuntime,
   VALIDATOR_SINCE,
 } from '@runtime-enforcer/api/platform/container-runtime';
-import { AGENT_PLUGIN, pluginRequirement } from '@runtime-enforcer/api/platform/required-plugins';
+import { AGENT_PLUGIN, pluginRequirement } from './required-plugins.ts';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { labelsOf, type Node, type Pod, textsOf } from '../base/kube-types.ts';
 import { pluginPrefix } from '../base/programs.ts';

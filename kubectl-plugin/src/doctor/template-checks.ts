@@ -14,10 +14,10 @@ import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
 import { counted } from '../output/named.ts';
 import { StepRisks } from '../plans/steps/risks.ts';
-import { fetchWorkloadFacts } from '../views/pods/protection-facts.ts';
+import { fetchWorkloadFacts } from '../model/protection-facts.ts';
 import { findReplacement, OPERATOR_LABEL_DANGER } from '../views/workloads/binding-step.ts';
-import { toWorkloadObject } from '../views/workloads/workload-pods.ts';
-import { describeWorkloads } from '../views/workloads/workload-rows.ts';
+import { toWorkloadObject } from '../model/workload-pods.ts';
+import { describeWorkloads } from '../model/workload-rows.ts';
 import {
   type Cause,
   type ClusterFacts,

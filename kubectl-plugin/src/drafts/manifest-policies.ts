@@ -1,5 +1,5 @@
 import type { V1Namespace } from '@kubernetes/client-node';
-import { memoize } from '@runtime-enforcer/api/base/memoize';
+import { memoize } from '../base/memoize.ts';
 import {
   NAMESPACE_NAME_LABEL,
   readClusterPolicy,

@@ -1,5 +1,5 @@
 import type { V1ConfigMap, V1PodTemplateSpec } from '@kubernetes/client-node';
-import { memoize } from '@runtime-enforcer/api/base/memoize';
+import { memoize } from '../base/memoize.ts';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { proposalNameOf } from '@runtime-enforcer/api/policy/binding';
 import {

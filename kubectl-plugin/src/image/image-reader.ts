@@ -1,7 +1,7 @@
 // Finds an image in archives, local engines or registries, and turns its layers into a file tree. Base layers that
 // images share are read once.
 import { join } from 'node:path/posix';
-import { memoize } from '@runtime-enforcer/api/base/memoize';
+import { memoize } from '../base/memoize.ts';
 import { toError } from '@runtime-enforcer/api/base/errors';
 import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';

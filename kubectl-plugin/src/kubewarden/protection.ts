@@ -6,9 +6,9 @@ import { CRON_JOBS } from '../cluster/workloads.ts';
 import { inNamespace } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { type PodAndState, podProtections, policyNamesOf } from '../views/pods/pod-protection.ts';
-import { fetchProtectionFacts } from '../views/pods/protection-facts.ts';
-import { toWorkloadObject } from '../views/workloads/workload-pods.ts';
+import { type PodAndState, podProtections, policyNamesOf } from '../model/pod-protection.ts';
+import { fetchProtectionFacts } from '../model/protection-facts.ts';
+import { toWorkloadObject } from '../model/workload-pods.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 
 /** One line in the output of `policy show protection`. A workload with several policies has one line for each. */

@@ -11,9 +11,9 @@ import type { Connection } from '../cluster/connection.ts';
 import { ignoreForbidden, listObjects, objectAt, PODS } from '../cluster/objects.ts';
 import { templatePolicy, type WorkloadName, type WorkloadResource } from '../cluster/workloads.ts';
 import { shortList } from '../output/named.ts';
-import { hasRollouts, progressOf } from '../views/workloads/rollout-progress.ts';
+import { hasRollouts, progressOf } from '../model/rollout-progress.ts';
 import { findStall } from '../views/workloads/stalled-rollout.ts';
-import { groupByWorkload } from '../views/workloads/workload-pods.ts';
+import { groupByWorkload } from '../model/workload-pods.ts';
 import type { Progress, Wait } from './plan.ts';
 import { UNDONE_REMEDY } from './waits.ts';
 

@@ -23,7 +23,7 @@ import {
   withReadStatus,
 } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
-import { fetchPodCounts, listCopies } from '../views/pods/protection-facts.ts';
+import { fetchPodCounts, listCopies } from '../model/protection-facts.ts';
 import { areCopiesInForce, type Coverage, isInForce } from './late-nodes.ts';
 import { findCurrentCopies } from './policy-copies.ts';
 import type { Wait } from './plan.ts';

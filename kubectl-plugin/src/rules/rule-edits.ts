@@ -1,5 +1,5 @@
-import type { NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
-import { describeRisks } from '@runtime-enforcer/api/learning/entry-risks';
+import type { NarrowScope } from '../evidence/narrow-scope.ts';
+import { describeRisks } from './entry-risks.ts';
 import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { PATTERN_LIMITS, findPattern } from '@runtime-enforcer/api/paths/path-pattern';

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { POLICY_LABEL, PROMOTE_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { pluginRequirement } from '@runtime-enforcer/api/platform/required-plugins';
+import { pluginRequirement } from '@runtime-enforcer/kubectl-plugin/doctor/required-plugins';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';

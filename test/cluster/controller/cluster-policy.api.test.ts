@@ -1,4 +1,4 @@
-import { REQUIRED_PLUGINS_ANNOTATION } from '@runtime-enforcer/api/platform/required-plugins';
+import { REQUIRED_PLUGINS_ANNOTATION } from '@runtime-enforcer/kubectl-plugin/doctor/required-plugins';
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import {
   ACKNOWLEDGE_ANNOTATION_PREFIX,

@@ -1,6 +1,6 @@
 // One application through its life: its objects, which may change their names, and the tasks of their pods.
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { recordsOf } from '@runtime-enforcer/api/policy/links';
+import { recordsOf } from '@runtime-enforcer/kubectl-plugin/evidence/links';
 import { parseRecordedArgument } from '@runtime-enforcer/api/shell/redaction-mark';
 import { policyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import type { MemoryCluster } from '../../harness/memory-cluster/cluster.ts';

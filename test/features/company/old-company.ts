@@ -1,6 +1,6 @@
 // Plays a company whose workloads are older than the installation. It begins without any policy, and its administrator
 // runs nothing but next steps.
-import type { ListedWorkload } from '../../../kubectl-plugin/src/output/workload-row.ts';
+import type { ListedWorkload } from '../../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { SeededRandom } from '../../harness/memory-cluster/seeded-random.ts';
 import { Application } from './application.ts';
 import { DAY_MS, playInCluster, REPORTING_COMMANDS } from './company.ts';

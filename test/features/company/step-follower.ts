@@ -1,7 +1,7 @@
 // The second administrator runs each next step that `workloads` suggests, and reads nothing else. Only the team of a
 // workload reads the advice on a restart that causes an outage.
-import { formatStep } from '../../../kubectl-plugin/src/output/readiness.ts';
-import type { ListedWorkload } from '../../../kubectl-plugin/src/output/workload-row.ts';
+import { formatStep } from '../../../kubectl-plugin/src/forecast/readiness-report.ts';
+import type { ListedWorkload } from '../../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { fromGuide } from '../rounds/guide.ts';
 import type { Desk } from './administrator.ts';
 import type { World } from './disturbances.ts';

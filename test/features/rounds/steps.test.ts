@@ -1,6 +1,6 @@
 // Each waiting workload has one step. The preview, `workloads` and the page show the same one, and it works.
 import { describe, expect, it } from 'vitest';
-import type { ListedWorkload } from '../../../kubectl-plugin/src/output/workload-row.ts';
+import type { ListedWorkload } from '../../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
 import type { MemoryWorkload } from '../../harness/memory-cluster/memory-workload.ts';
 import {

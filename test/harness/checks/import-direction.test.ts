@@ -12,6 +12,8 @@ it.each([
   ['agent/src/kernel/load/a.ts', '../../containers/a.ts', 'containers is not below kernel'],
   ['agent/src/cluster/a.ts', '../standalone/a.ts', 'standalone is not below cluster'],
   ['agent/src/node/a.ts', '../testing/a.ts', 'only tests may import test code'],
+  ['kubectl-plugin/src/commands/a.ts', '../advice/suspicion.ts', 'ask advice/adviser.ts'],
+  ['kubectl-plugin/src/commands/a.ts', '@runtime-enforcer/api/advice/remedy', 'ask advice/adviser.ts'],
   ['agent/src/other/a.ts', '../base/a.ts', 'add other to the layers'],
 ])('rejects that %s imports %s', (file, target, why) => {
   expect(problemsOf(file, target)).toEqual([expect.stringContaining(why), expect.stringContaining(why)]);

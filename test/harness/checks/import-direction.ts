@@ -43,9 +43,12 @@ const FOLDERS: Readonly<Record<string, Layers>> = {
   ],
   'kubectl-plugin/src': [
     ['base'],
-    ['output'],
+    ['output', 'evidence'],
+    ['advice', 'explain'],
     ['cluster'],
-    ['rules', 'image'],
+    ['rules', 'image', 'review'],
+    ['model'],
+    ['forecast'],
     ['views'],
     ['drafts'],
     ['plans'],
@@ -58,9 +61,10 @@ const FOLDERS: Readonly<Record<string, Layers>> = {
   ],
 };
 
-/** Everything else in that folder is private, so that no command can give advice of its own. */
+const ADVICE = /^(?:lib\/api|kubectl-plugin)\/src\/advice\//;
+/** Everything else in the folders `advice` is private, so that no command can give advice of its own. */
 const PUBLIC_ADVICE =
-  /^lib\/api\/src\/advice\/(?:adviser|outlets|doubts|suspected-attacks|bulk-allowance|bulk-exceptions|shared-entries|event-cause|unprepared-release)\.ts$/;
+  /\/(?:adviser|outlets|doubts|suspected-attacks|bulk-allowance|bulk-exceptions|shared-entries|event-cause|unprepared-release)\.ts$/;
 const TEST_CODE = /\.test\.tsx?$|\/testing\//;
 const IMPORT = /(?:\bfrom |\bimport\(?\s*)'((?:\.|@runtime-enforcer\/)[^']+)'/g;
 const WORKSPACE = /^@runtime-enforcer\/([^/]+)\/(.*)/;
@@ -88,8 +92,8 @@ function findProblem(file: string, target: string): string | undefined {
   const [from, to] = [packageOf(file), packageOf(target)];
   if (from === undefined || to === undefined || TEST_CODE.test(file)) return undefined;
   if (TEST_CODE.test(target) && from !== 'test' && from !== 'tools') return 'only tests may import test code';
-  const isPrivate = target.startsWith('lib/api/src/advice/') && !PUBLIC_ADVICE.test(target);
-  if (isPrivate && from !== to && from !== 'test') return 'ask advice/adviser.ts instead';
+  const isPrivate = ADVICE.test(target) && !PUBLIC_ADVICE.test(target);
+  if (isPrivate && !ADVICE.test(file) && from !== 'test') return 'ask advice/adviser.ts instead';
   if (from !== to) return compare(PACKAGES, from, to);
   const root = `${from}/src/`;
   const layers = FOLDERS[root.slice(0, -1)];

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import type { GatedPolicy } from '@runtime-enforcer/api/policy/gate-list';
+import type { GatedPolicy } from '@runtime-enforcer/agent/gate/gate-list';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { eventually } from '../runner/eventually.ts';
 import type { Cri } from '../runtime/cri.ts';

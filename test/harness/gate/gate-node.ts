@@ -11,7 +11,7 @@ import {
   GateFiles,
 } from '@runtime-enforcer/agent/gate/gate-files';
 import { finishSteps } from '@runtime-enforcer/api/base/steps';
-import { formatGateList, type GatedPolicy, type GateSettings } from '@runtime-enforcer/api/policy/gate-list';
+import { formatGateList, type GatedPolicy, type GateSettings } from '@runtime-enforcer/agent/gate/gate-list';
 
 export const HOST_FILE = '/opt/nri/plugins/99-runtime-enforcer-gate';
 export const GATE_LOG_LINK = '/var/log/containers/agent-aaaaa_product_gate-0.log';

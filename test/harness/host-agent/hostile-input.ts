@@ -1,5 +1,5 @@
 // What a tenant can pass to make redaction as slow as possible.
-import { MAX_CANDIDATE_BYTES } from '@runtime-enforcer/api/credentials/credential-candidates';
+import { MAX_CANDIDATE_BYTES } from '@runtime-enforcer/agent/nri/credential-candidates';
 import { MAX_COMMAND_BYTES } from '@runtime-enforcer/api/resources/limits';
 
 const MEGABYTE = 1024 * 1024;

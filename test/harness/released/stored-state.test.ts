@@ -17,7 +17,7 @@ import {
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { Parsed } from '@runtime-enforcer/api/schema/field-error';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
-import { execSessions } from '@runtime-enforcer/api/status/violations/exec-sessions';
+import { execSessions } from '@runtime-enforcer/controller/status/merging/exec-sessions';
 import {
   advanceCursors,
   readCursors,

@@ -15,9 +15,9 @@ import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/fiel
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import { advise } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied } from '@runtime-enforcer/api/advice/outlets';
-import { isStartedByApplicationShell } from '@runtime-enforcer/api/advice/suspicion';
+import { advise } from '@runtime-enforcer/kubectl-plugin/advice/adviser';
+import { findApplied } from '@runtime-enforcer/kubectl-plugin/advice/outlets';
+import { isStartedByApplicationShell } from '@runtime-enforcer/kubectl-plugin/advice/suspicion';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { policyOperand } from '../../../kubectl-plugin/src/views/advice/violation-remedies.ts';
 import { shellWord } from '@runtime-enforcer/kubectl-plugin/output/shell-word';

@@ -7,7 +7,7 @@ import { ContainerRefusedError, type NriHandlers } from '@runtime-enforcer/agent
 import { createNriPlugin } from '@runtime-enforcer/agent/nri/plugin';
 import { selectAmong, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { isExemptFromGate } from '@runtime-enforcer/api/policy/gate-exemptions';
-import type { GatedPolicy } from '@runtime-enforcer/api/policy/gate-list';
+import type { GatedPolicy } from '@runtime-enforcer/agent/gate/gate-list';
 import {
   CLUSTER_POLICY_LABEL,
   MANAGED_POLICY_ANNOTATION,

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { shortTmpdir } from '@runtime-enforcer/agent/testing/short-tmpdir';
-import type { GatedPolicy } from '@runtime-enforcer/api/policy/gate-list';
+import type { GatedPolicy } from '@runtime-enforcer/agent/gate/gate-list';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { REFUSAL_PHRASE } from '@runtime-enforcer/api/resources/container-event';
 import { expect, onTestFinished } from 'vitest';

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { ExecDecision } from '@runtime-enforcer/api/status/workloads/exec-decision';
+import type { ExecDecision } from '@runtime-enforcer/kubectl-plugin/explain/exec-decision';
 import { SHELL } from './node-protocol.ts';
 import { type PolicyRecord, recordKey, type Result, resultKey } from './record-ledger.ts';
 import { type Finding, listPolicies, type PolicyObject, type Scene } from './scene.ts';

@@ -9,7 +9,7 @@ import type { FileFacts } from '@runtime-enforcer/api/resources/file-state';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { policyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
-import { groupByWorkload, listWorkloads } from '../../../kubectl-plugin/src/views/workloads/workload-pods.ts';
+import { groupByWorkload, listWorkloads } from '../../../kubectl-plugin/src/model/workload-pods.ts';
 import { type Attempt, CONTAINER, INIT_VOLUME, SHELL, VOLUMES } from './node-protocol.ts';
 import { resultKey } from './record-ledger.ts';
 import { CLUSTER_POLICIES, type Finding, policiesPath, type Scene } from './scene.ts';

@@ -7,7 +7,7 @@
 import type { ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 import { digestWithRoles, type ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
-import type { StatusInput } from '@runtime-enforcer/api/status/merge-status';
+import type { StatusInput } from '../merging/merge-status.ts';
 import {
   type NodeAndState,
   type StateOnNode,

@@ -3,7 +3,7 @@
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { isPerRunKind } from '@runtime-enforcer/api/resources/pod-workload';
-import type { Protection } from '@runtime-enforcer/api/status/workloads/workload-protection';
+import type { Protection } from '../pods/workload-protection.ts';
 import { findSidecarUsers } from './sidecar-images.ts';
 
 /**

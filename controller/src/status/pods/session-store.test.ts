@@ -1,4 +1,4 @@
-import type { ExecSession } from '@runtime-enforcer/api/status/violations/exec-sessions';
+import type { ExecSession } from '../merging/exec-sessions.ts';
 import { createMemoryApi, type MemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import type { AdmissionRequest } from '../../admission/admission-review.ts';

@@ -5,11 +5,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
-import {
-  addSessions,
-  type ExecSession,
-  execSessions,
-} from '@runtime-enforcer/api/status/violations/exec-sessions';
+import { addSessions, type ExecSession, execSessions } from '../merging/exec-sessions.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';

@@ -18,11 +18,8 @@ import {
   type PodContainers,
   toContainerEvents,
 } from '@runtime-enforcer/api/status/workloads/pod-containers';
-import {
-  addPodProtection,
-  type Protection,
-} from '@runtime-enforcer/api/status/workloads/workload-protection';
-import type { RunningWorkload } from '@runtime-enforcer/api/status/workloads/workload-reports';
+import { addPodProtection, type Protection } from './workload-protection.ts';
+import type { RunningWorkload } from './workload-reports.ts';
 import {
   stateOfPod,
   leastClosed,

@@ -1,5 +1,5 @@
 import { BUILT_IN_TYPES } from '@runtime-enforcer/api/resources/workload-type';
-import { toWorkloadReports } from '@runtime-enforcer/api/status/workloads/workload-reports';
+import { toWorkloadReports } from './workload-reports.ts';
 import { fakeStatus, startFakeApiServer } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { expect, it, onTestFinished } from 'vitest';
 import { createWorkloadUids } from './workload-uids.ts';

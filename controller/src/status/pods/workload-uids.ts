@@ -2,7 +2,7 @@
 
 import { findWorkloadType, type WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import { isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
-import type { WorkloadReport } from '@runtime-enforcer/api/status/workloads/workload-reports';
+import type { WorkloadReport } from './workload-reports.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';

@@ -3,7 +3,7 @@
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
-import type { StatusOutcome } from '@runtime-enforcer/api/status/merge-status';
+import type { StatusOutcome } from '../merging/merge-status.ts';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type {

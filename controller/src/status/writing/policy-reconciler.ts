@@ -6,17 +6,13 @@ import { listedExclusion, omitsExcludedNodes } from '@runtime-enforcer/api/statu
 import { digestWithRoles, toRevision } from '@runtime-enforcer/api/policy/policy-digest';
 import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { StateOnNode } from '@runtime-enforcer/api/status/nodes/node-status';
-import { authorAnnotation } from '@runtime-enforcer/api/status/violations/acknowledgement';
-import { matchUsers } from '@runtime-enforcer/api/status/violations/exec-sessions';
+import { authorAnnotation } from '../merging/acknowledgement.ts';
+import { matchUsers } from '../merging/exec-sessions.ts';
 import { addLosses, toLoss } from '@runtime-enforcer/api/status/violations/lost-evidence';
 import { toPodNodes } from '@runtime-enforcer/api/status/nodes/pod-nodes';
 import { readCursors } from '@runtime-enforcer/api/status/violations/violation-cursors';
 import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violations/violation-status';
-import {
-  policyStatus,
-  type StatusInput,
-  type StatusOutcome,
-} from '@runtime-enforcer/api/status/merge-status';
+import { policyStatus, type StatusInput, type StatusOutcome } from '../merging/merge-status.ts';
 import { readStoredStatus, toStatusObject } from '@runtime-enforcer/api/status/stored-status';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type {

@@ -3,7 +3,7 @@ import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { containersNeedingHostFiles, mergeTraits } from '@runtime-enforcer/api/learning/learned-paths';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
-import { type ObservationEntry, proposalStatus } from '@runtime-enforcer/api/status/observation-status';
+import { type ObservationEntry, proposalStatus } from '../merging/observation-status.ts';
 import { isObject } from '@runtime-enforcer/api/schema/validators';
 import {
   parseWorkloadPolicyProposal,

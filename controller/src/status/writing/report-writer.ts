@@ -4,11 +4,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
-import {
-  type RunningWorkload,
-  toWorkloadReports,
-  type ViolatedPolicy,
-} from '@runtime-enforcer/api/status/workloads/workload-reports';
+import { type RunningWorkload, toWorkloadReports, type ViolatedPolicy } from '../pods/workload-reports.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isNotFound, ignoreNotFound } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';

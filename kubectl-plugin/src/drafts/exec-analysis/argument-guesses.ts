@@ -1,5 +1,5 @@
 import { basename, dirname } from 'node:path/posix';
-import { oncePerObject } from '@runtime-enforcer/api/base/memoize';
+import { oncePerObject } from '../../base/memoize.ts';
 import { type Directory, type FileNode, walk } from '../../image/file-tree.ts';
 import type { Effect, Invocation, Launch } from './effect.ts';
 import { expandGlob, type FoundFile, readFiles, type Scope, searchPath } from './file-search.ts';

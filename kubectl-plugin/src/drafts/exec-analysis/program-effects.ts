@@ -1,5 +1,5 @@
 import { basename } from 'node:path/posix';
-import { oncePerObject } from '@runtime-enforcer/api/base/memoize';
+import { oncePerObject } from '../../base/memoize.ts';
 import { type Directory, walk } from '../../image/file-tree.ts';
 import { findNamedProgram, guessFromArguments, guessFromConfiguration } from './argument-guesses.ts';
 import type { Effect, Invocation, Launch } from './effect.ts';

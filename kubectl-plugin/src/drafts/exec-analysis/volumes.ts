@@ -26,7 +26,7 @@ import {
   findInitFilling,
   isAlwaysReadOnly,
   MAX_INIT_MOUNTS,
-} from '../../views/pods/pod-volumes.ts';
+} from '../../model/pod-volumes.ts';
 
 const UNKNOWN_VOLUME: Directory = { kind: 'directory', entries: new Map(), isOpaque: true, isUnknown: true };
 const TOO_MANY_MOUNTS = `initFiles covers at most ${MAX_INIT_MOUNTS} mounts of a container, so it may not cover the volume that holds this file`;

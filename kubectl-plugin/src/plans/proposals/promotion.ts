@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { coversProposal } from '@runtime-enforcer/api/learning/covered-proposal';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
-import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
+import { reviewPatterns } from '../../review/pattern-review.ts';
 import {
   promote,
   PROMOTION_FAILED_CONDITION,
@@ -12,12 +12,7 @@ import {
   strengthenProposal,
 } from '@runtime-enforcer/api/learning/promotion';
 import { reviewProposal } from '@runtime-enforcer/api/learning/proposal-review';
-import {
-  describeGaps,
-  ruleWarnings,
-  suggestionNotes,
-  volumeGaps,
-} from '@runtime-enforcer/api/learning/proposal-messages';
+import { describeGaps, ruleWarnings, suggestionNotes, volumeGaps } from '../../review/proposal-messages.ts';
 import {
   POLICY_LABEL,
   POLICY_NAME_ANNOTATION,
@@ -53,7 +48,7 @@ import { counted, named } from '../../output/named.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { findBindingStep, OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
 import { type Amendments, coverageNotes, hasVaried } from '../../views/proposals/proposal-findings.ts';
-import { findUnusualPaths } from '../../views/proposals/unusual-paths.ts';
+import { findUnusualPaths } from '../../review/unusual-paths.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import { refuseUnseenStart } from '../rules/entrypoint-refusal.ts';
 import type { Note } from '../../base/terminal.ts';

@@ -1,4 +1,4 @@
-import { describeRisks } from '@runtime-enforcer/api/learning/entry-risks';
+import { describeRisks } from '../../rules/entry-risks.ts';
 import { isCovered } from '@runtime-enforcer/api/policy/matcher';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { quote } from '@runtime-enforcer/api/schema/field-error';

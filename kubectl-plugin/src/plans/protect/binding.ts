@@ -31,16 +31,16 @@ import {
 import { OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
 import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
 import { describeMissedContainers, predictContainers } from '../../views/workloads/missed-containers.ts';
-import { listPolicies } from '../../views/pods/protection-facts.ts';
+import { listPolicies } from '../../model/protection-facts.ts';
 import {
   ALL_PODS_STOP,
   breaksSelector,
   findRolloutBlocker,
   stopsAllPods,
   waitsForReadyPods,
-} from '../../views/workloads/rollout-progress.ts';
+} from '../../model/rollout-progress.ts';
 import { warnOfUnreadyPods } from '../../views/workloads/stalled-rollout.ts';
-import { findKeeper } from '../../views/workloads/workload-pods.ts';
+import { findKeeper } from '../../model/workload-pods.ts';
 import { CONTINUE, type PlanStep, type Plan, saying, toWarnings } from '../plan.ts';
 import { awaitPods, listOwnPods } from '../rollout-wait.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';

@@ -13,7 +13,7 @@ import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { labelsOf } from '../../base/kube-types.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
-import { listPolicies } from '../../views/pods/protection-facts.ts';
+import { listPolicies } from '../../model/protection-facts.ts';
 import { describeUnknownDenials, previewDenials } from './protection-preview.ts';
 
 type FileChange = readonly [stored: WorkloadPolicy, next: WorkloadPolicySpec];

@@ -14,8 +14,8 @@ import { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
 import { counted } from '../../output/named.ts';
 import { adviseOnRoom, type ExceptionEdit } from '../../rules/policy-exceptions.ts';
-import { exceptionsOf, listInjected } from '../../views/workloads/observed-workloads.ts';
-import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
+import { exceptionsOf, listInjected } from '../../forecast/observed-workloads.ts';
+import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import type { Write } from '../plan.ts';
 
 /** The value of `--ready-after`. */

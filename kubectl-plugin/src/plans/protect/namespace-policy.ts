@@ -7,8 +7,8 @@ import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-obje
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { policyOf, withSpec } from '../../cluster/objects.ts';
-import { kernelPaths, volumeMounts } from '../../views/pods/pod-volumes.ts';
-import type { NamespaceWorkloads } from '../../views/workloads/workload-pods.ts';
+import { kernelPaths, volumeMounts } from '../../model/pod-volumes.ts';
+import type { NamespaceWorkloads } from '../../model/workload-pods.ts';
 
 /** The name of the default policies that the plugin created up to 0.9.2. A conversion keeps that name. */
 export const NAMESPACE_POLICY = 'namespace-default';

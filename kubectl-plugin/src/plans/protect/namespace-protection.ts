@@ -26,7 +26,7 @@ import {
   type ProtectionDraft,
   readNamespaces,
 } from './protection-writes.ts';
-import { rulesSinceOf } from '../../views/workloads/workload-readiness.ts';
+import { rulesSinceOf } from '../../forecast/workload-readiness.ts';
 import { planDraft } from './protection-plan.ts';
 import { toGradualEdit } from './gradual-protection.ts';
 import { awaitPolicy } from '../waits.ts';

@@ -5,13 +5,13 @@ import { isDeepStrictEqual } from 'node:util';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
-import { hasStarted } from '@runtime-enforcer/api/status/workloads/observation';
+import { hasStarted } from '../../evidence/observation.ts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { pluginPrefix } from '../../base/programs.ts';
-import { exceptionsOf } from '../../views/workloads/observed-workloads.ts';
-import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
+import { exceptionsOf } from '../../forecast/observed-workloads.ts';
+import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { clusterScope } from './namespace-policy.ts';
 import { isPrivileged, toExclusionCommand } from './platform-namespaces.ts';
 

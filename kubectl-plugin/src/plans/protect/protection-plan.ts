@@ -3,7 +3,7 @@
 import { allRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { isDeepStrictEqual } from 'node:util';
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
+import { toExported } from '../../cluster/exported-policy.ts';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';

@@ -3,26 +3,26 @@
 import { isProductPod, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import { deniedExecs, type DeniedExec } from '@runtime-enforcer/api/status/violations/denied-execs';
+import { deniedExecs, type DeniedExec } from '../../forecast/denied-execs.ts';
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { AFTER_ALL_ENDS, resolveRules, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
-import { EvidenceGaps } from '@runtime-enforcer/api/status/violations/evidence-gaps';
+import { EvidenceGaps } from '../../evidence/evidence-gaps.ts';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { counted } from '../../output/named.ts';
 import { ignoreForbidden, listObjects, proposalOf, PROPOSALS, statusErrorOf } from '../../cluster/objects.ts';
-import { type VolumeMount, volumeMounts } from '../../views/pods/pod-volumes.ts';
+import { type VolumeMount, volumeMounts } from '../../model/pod-volumes.ts';
 import { findUnlistable } from '../../views/advice/shell-suggestions.ts';
-import { errorsOf, isParsed, orError } from '../../views/pods/protection-facts.ts';
-import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../../views/workloads/workload-pods.ts';
+import { errorsOf, isParsed, orError } from '../../model/protection-facts.ts';
+import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../../model/workload-pods.ts';
 import { findWorkloadOf } from '../../cluster/pod-owners.ts';
-import { workloadKeyOf, workloadOfViolation } from '../../views/workloads/workload-rows.ts';
+import { workloadKeyOf, workloadOfViolation } from '../../model/workload-rows.ts';
 import type { Note, Warning } from '../../base/terminal.ts';
 import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
-import { isChrootIntoHost } from '../../views/pods/spec-starts.ts';
+import { isChrootIntoHost } from '../../model/spec-starts.ts';
 
 /** Matches a path or an image name that ends in Node.js or a launcher of it, such as `/usr/bin/npm` or `node:22`. */
 const NODE_NAME =

@@ -9,8 +9,8 @@ import { pluginPrefix } from '../../base/programs.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import { anyPolicyOf, PROPOSALS } from '../../cluster/objects.ts';
 import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
-import { errorsOf, findAgents, findContainerEvents } from '../../views/pods/protection-facts.ts';
-import { checkWorkloads, withoutUntilReady } from '../../views/workloads/workload-readiness.ts';
+import { errorsOf, findAgents, findContainerEvents } from '../../model/protection-facts.ts';
+import { checkWorkloads, withoutUntilReady } from '../../forecast/workload-readiness.ts';
 import { suggestInitFiles } from './init-files.ts';
 import { CONTINUE, type Plan, toWarnings } from '../plan.ts';
 import {

@@ -15,8 +15,8 @@ import {
   policyOrOutlineOf,
 } from '../../cluster/objects.ts';
 import type { ClusterRequest } from '../../rules/cluster-trial.ts';
-import { listWorkloads, type NamespaceWorkloads } from '../../views/workloads/workload-pods.ts';
-import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
+import { listWorkloads, type NamespaceWorkloads } from '../../model/workload-pods.ts';
+import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { reporting, type Wait, type Write } from '../plan.ts';
 import { describeUnknownDenials, type PreviewTarget } from './protection-preview.ts';

@@ -20,7 +20,7 @@ import {
 import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
-import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { RECORDING_COST } from '../../advice/adviser.ts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
@@ -74,8 +74,8 @@ import {
   type ProtectionDraft,
   readNamespaces,
 } from './protection-writes.ts';
-import { rulesSinceOf } from '../../views/workloads/workload-readiness.ts';
-import { findLeftoverExceptions } from '../../views/exceptions/deleted-namespaces.ts';
+import { rulesSinceOf } from '../../forecast/workload-readiness.ts';
+import { findLeftoverExceptions } from '../../model/deleted-namespaces.ts';
 import { planDraft } from './protection-plan.ts';
 import { toGradualEdit, toGradualRefusal } from './gradual-protection.ts';
 import { awaitClusterPolicy } from '../waits.ts';

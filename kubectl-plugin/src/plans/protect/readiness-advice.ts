@@ -1,8 +1,8 @@
 // Suggests commands for a workload that is not ready for protect mode. The commands allow what the workload runs, or
 // start recording its arguments. Users may paste them all, so no command here allows a suspected attack, or lets an
 // application run any shell command. A command can still be broad, for example by allowing the files of the host.
-import type { Advice, AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
-import type { BulkException, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-exceptions';
+import type { Advice, AdvisedExec } from '../../advice/adviser.ts';
+import type { BulkException, LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -10,11 +10,11 @@ import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
 import { pluginPrefix } from '../../base/programs.ts';
 import { joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { adviseOnToken } from '../../views/exceptions/left-commands.ts';
-import { listBulkExceptions } from '../../views/exceptions/bulk-exceptions.ts';
-import { WorkloadOrigins } from '../../views/exceptions/lasting-scope.ts';
+import { listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
+import { WorkloadOrigins } from '../../model/lasting-scope.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
 import { adviseNow, settingsCommand } from '../../views/advice/violation-remedies.ts';
-import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
+import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { findAllowCommand, SHOWN_FILES } from './workload-tasks.ts';
 
 type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkException; step: Advice }>;

@@ -1,24 +1,24 @@
 // Formats the readiness of workloads for the preview of a switch to protect mode. The preview counts the workloads, and
 // then lists those that are not ready, grouped by cause. A workload that `--ready-after` leaves in monitor mode gets
 // its own next step, and the advice for the others follows at the end of their group.
-import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { RECORDING_COST } from '../../advice/adviser.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { describeGap } from '@runtime-enforcer/api/status/violations/evidence-gaps';
-import { READINESS_CAUSES, type ReadinessCause } from '@runtime-enforcer/api/status/workloads/readiness';
+import { describeGap } from '../../evidence/evidence-gaps.ts';
+import { READINESS_CAUSES, type ReadinessCause } from '../../forecast/readiness.ts';
 import { formatAge } from '../../base/duration.ts';
 import { indentLine, type Line, toCommandLine } from '../../base/line.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
 import { type Paragraph, joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
-import type { ListedStep } from '../../output/readiness.ts';
+import type { ListedStep } from '../../forecast/readiness-report.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { findUnlistable, findUnlistableCredential } from '../../views/advice/shell-suggestions.ts';
 import { clusterRecordingCommand, rulesFor } from '../../views/advice/violation-remedies.ts';
-import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
+import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { groupsOf } from '../../base/groups.ts';
 import { clusterScope } from './namespace-policy.ts';
 import type { PreviewTarget } from './protection-preview.ts';

@@ -3,23 +3,19 @@
 import { scopeKey } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import {
-  chooseStep,
-  type ProtectCause,
-  type WaitingFacts,
-} from '@runtime-enforcer/api/status/workloads/readiness-step';
+import { chooseStep, type ProtectCause, type WaitingFacts } from '../../forecast/readiness-step.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { isFinished } from '../../base/kube-types.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 import { shortList } from '../../output/named.ts';
 import type { Paragraph } from '../../output/paragraphs.ts';
-import type { ListedStep } from '../../output/readiness.ts';
+import type { ListedStep } from '../../forecast/readiness-report.ts';
 import { formatArguments, shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { findReplacement, type Replacement } from '../../views/workloads/binding-step.ts';
-import type { NamedReadiness } from '../../views/workloads/listed-readiness.ts';
+import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
-import type { WorkloadCheck } from '../../views/workloads/workload-readiness.ts';
+import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { toReadyAfterWords, USUAL_READY_AFTER } from '../steps/step.ts';
 import { planGradualRun, type ReadyAfter, type StillMonitored } from './gradual-protection.ts';
 import { type AllowFacts, ReadinessAdvice } from './readiness-advice.ts';

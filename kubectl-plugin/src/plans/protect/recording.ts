@@ -1,6 +1,6 @@
 // Turns the recording of violations' arguments on or off for a whole cluster policy. It also builds the warning that
 // arguments are still being recorded when a policy switches to protect mode, or after the user has set `Omit`.
-import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { RECORDING_COST } from '../../advice/adviser.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyCopy, toTrialPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';

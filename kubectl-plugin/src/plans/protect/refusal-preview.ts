@@ -5,7 +5,7 @@ import { CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { eventsOfPod, imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
-import { narrowestScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { narrowestScope } from '../../evidence/narrow-scope.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { labelsOf, type Pod, textOf, textsOf } from '../../base/kube-types.ts';
@@ -15,8 +15,8 @@ import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
 import { findWorkloadOf } from '../../cluster/pod-owners.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { findAgents, findContainerEvents, listPolicies } from '../../views/pods/protection-facts.ts';
-import { listWorkloads, ownersIn } from '../../views/workloads/workload-pods.ts';
+import { findAgents, findContainerEvents, listPolicies } from '../../model/protection-facts.ts';
+import { listWorkloads, ownersIn } from '../../model/workload-pods.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { listPreviewed, type PreviewTarget } from './protection-preview.ts';
 

@@ -1,11 +1,7 @@
 // The part of `protect --restrict` that suggests an exception for each application that was seen to start a shell.
 import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
-import {
-  findLearnedStarts,
-  toReportedStart,
-  type ShellStart,
-} from '@runtime-enforcer/api/learning/shell-starts';
+import { findLearnedStarts, toReportedStart, type ShellStart } from '../../evidence/shell-starts.ts';
 import { isProductPod, isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { isMultiCall } from '@runtime-enforcer/api/shell/known-programs';
 import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -13,21 +9,21 @@ import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exc
 import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { advise, type AdvisedExec, type Advice } from '@runtime-enforcer/api/advice/adviser';
-import { findOmission } from '@runtime-enforcer/api/advice/bulk-allowance';
-import { findApplied, type Option } from '@runtime-enforcer/api/advice/outlets';
+import { advise, type AdvisedExec, type Advice } from '../../advice/adviser.ts';
+import { findOmission } from '../../advice/bulk-allowance.ts';
+import { findApplied, type Option } from '../../advice/outlets.ts';
 import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
-import { narrowestScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { narrowestScope } from '../../evidence/narrow-scope.ts';
 import { indentLine } from '../../base/line.ts';
 import { labelsOf } from '../../base/kube-types.ts';
 import { confirm, type Note } from '../../base/terminal.ts';
 import { hasAgentArgument } from '../../cluster/components.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { counted } from '../../output/named.ts';
-import { WorkloadOrigins } from '../../views/exceptions/lasting-scope.ts';
-import { findAgents } from '../../views/pods/protection-facts.ts';
-import { groupByWorkload, parseWorkloadKey } from '../../views/workloads/workload-pods.ts';
-import { workloadKeyOf } from '../../views/workloads/workload-rows.ts';
+import { WorkloadOrigins } from '../../model/lasting-scope.ts';
+import { findAgents } from '../../model/protection-facts.ts';
+import { groupByWorkload, parseWorkloadKey } from '../../model/workload-pods.ts';
+import { workloadKeyOf } from '../../model/workload-rows.ts';
 import type { Plan } from '../plan.ts';
 import {
   findNodeWorkloads,

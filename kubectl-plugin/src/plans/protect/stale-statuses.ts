@@ -6,7 +6,7 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { poll } from '../../base/poll.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { anyPolicyOf } from '../../cluster/objects.ts';
-import { hasWiderRules } from '../../views/workloads/workload-readiness.ts';
+import { hasWiderRules } from '../../forecast/workload-readiness.ts';
 import { type Plan, toWarnings } from '../plan.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 import { toGradualRefusal } from './gradual-protection.ts';

@@ -7,7 +7,7 @@ import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { type Pod, type Stored, toMs } from '../../base/kube-types.ts';
 import { ignoreForbidden, listObjects, type TypedResource } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
-import { RULES_SINCE_ANNOTATION } from '../../views/workloads/workload-readiness.ts';
+import { RULES_SINCE_ANNOTATION } from '../../forecast/workload-readiness.ts';
 import { toWarnings } from '../plan.ts';
 import type { Warning } from '../../base/terminal.ts';
 

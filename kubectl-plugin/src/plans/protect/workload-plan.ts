@@ -1,6 +1,6 @@
 // Builds the plan of `protect workloads` and `unprotect workloads`. workload-steps.ts decides what to do with each
 // workload. This file shows those steps in one table, and runs them in batches.
-import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
+import { restrictPolicy } from '../../review/policy-restriction.ts';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -23,9 +23,9 @@ import {
 import { containerNames, parseWorkload, templatePolicy } from '../../cluster/workloads.ts';
 import { counted, shortList } from '../../output/named.ts';
 import { type Column, formatTable } from '../../output/table.ts';
-import { fetchWorkloadFacts } from '../../views/pods/protection-facts.ts';
+import { fetchWorkloadFacts } from '../../model/protection-facts.ts';
 import { warnOfUnreadyPods } from '../../views/workloads/stalled-rollout.ts';
-import { describeWorkloads, type WorkloadDetails } from '../../views/workloads/workload-rows.ts';
+import { describeWorkloads, type WorkloadDetails } from '../../model/workload-rows.ts';
 import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Batch, CONTINUE, type Plan, type PlanStep, toWarnings, type Task } from '../plan.ts';
@@ -34,7 +34,7 @@ import { previewDenials } from './protection-preview.ts';
 import { warnOfRecordings } from './recording.ts';
 import { writeRules } from '../rules/stricter-rules.ts';
 import { awaitPods } from '../rollout-wait.ts';
-import { ALL_PODS_STOP } from '../../views/workloads/rollout-progress.ts';
+import { ALL_PODS_STOP } from '../../model/rollout-progress.ts';
 import { StepRisks } from '../steps/risks.ts';
 import { operandOf } from '../steps/step.ts';
 import { toSuggestion } from '../steps/suggestion.ts';

@@ -1,6 +1,6 @@
 import { decidePromotion } from '@runtime-enforcer/api/learning/promotion';
 import { LEARNED_CALLS_ANNOTATION } from '@runtime-enforcer/api/learning/learned-calls';
-import { toComparableText } from '@runtime-enforcer/api/resources/exported-policy';
+import { toComparableText } from '../../cluster/exported-policy.ts';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
   workloadPolicyObject,

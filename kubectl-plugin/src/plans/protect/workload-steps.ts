@@ -1,23 +1,23 @@
 // Decides the next step that gives a workload its own allow-list, or takes it away. The progress so far is read from
 // the objects in the cluster, so an interrupted command continues where it stopped when it is run again.
 import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
-import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
-import { findNewlyDeniedEntrypoints } from '@runtime-enforcer/api/policy/changes/denied-commands';
+import { restrictPolicy } from '../../review/policy-restriction.ts';
+import { findNewlyDeniedEntrypoints } from '../../forecast/denied-commands.ts';
 import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { deniedExecs } from '@runtime-enforcer/api/status/violations/denied-execs';
+import { deniedExecs } from '../../forecast/denied-execs.ts';
 import { isReported } from '@runtime-enforcer/api/status/nodes/confirmation';
 import { type LabelSelector, matchesLabels } from '@runtime-enforcer/kube/label-selector';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { shortList } from '../../output/named.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { describeMissedContainers } from '../../views/workloads/missed-containers.ts';
-import { summarizeProposal } from '../../views/proposals/proposal-summary.ts';
-import type { WorkloadDetails } from '../../views/workloads/workload-rows.ts';
+import { summarizeProposal } from '../../review/proposal-summary.ts';
+import type { WorkloadDetails } from '../../model/workload-rows.ts';
 import { containerNames } from '../../cluster/workloads.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../../base/cluster-clock.ts';

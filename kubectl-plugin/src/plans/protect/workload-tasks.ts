@@ -5,15 +5,15 @@ import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { describeCosts } from '@runtime-enforcer/api/policy/setting-texts';
-import { scopeFor } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
-import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { listPrinted } from '@runtime-enforcer/api/advice/outlets';
+import { scopeFor } from '../../evidence/narrow-scope.ts';
+import type { Advice } from '../../advice/adviser.ts';
+import { listPrinted } from '../../advice/outlets.ts';
 import { indentLine, type Line } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { adviseOnNeed, listAllowCommands } from '../../views/advice/next-steps.ts';
-import { type InitFilling, MAX_INIT_MOUNTS } from '../../views/pods/pod-volumes.ts';
+import { type InitFilling, MAX_INIT_MOUNTS } from '../../model/pod-volumes.ts';
 import { explainCommand } from '../../views/advice/violation-list-steps.ts';
 import {
   followsDefault,
@@ -21,8 +21,8 @@ import {
   adviseNow,
   rulesFor,
 } from '../../views/advice/violation-remedies.ts';
-import { findFindings, type Finding } from '../../views/workloads/workload-findings.ts';
-import { WorkloadOrigins } from '../../views/exceptions/lasting-scope.ts';
+import { findFindings, type Finding } from '../../forecast/workload-findings.ts';
+import { WorkloadOrigins } from '../../model/lasting-scope.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { PreviewTarget } from './protection-preview.ts';

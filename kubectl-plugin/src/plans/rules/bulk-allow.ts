@@ -1,8 +1,8 @@
 // The plan of `policy allow NAME --from-violations -A`, which allows each workload of a cluster policy the shell
 // commands that monitor mode has recorded for it.
 import { isDeepStrictEqual } from 'node:util';
-import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { type BulkException, toException } from '@runtime-enforcer/api/advice/bulk-exceptions';
+import type { Advice } from '../../advice/adviser.ts';
+import { type BulkException, toException } from '../../advice/bulk-exceptions.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { Room } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
@@ -27,10 +27,10 @@ import { type Change, CLUSTER_POLICIES, clusterPolicyOf, objectAt } from '../../
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import { counted, shortList } from '../../output/named.ts';
 import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
-import { BULK_REASON, listBulkExceptions } from '../../views/exceptions/bulk-exceptions.ts';
+import { BULK_REASON, listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
-import { fetchWorkloadFacts } from '../../views/pods/protection-facts.ts';
+import { fetchWorkloadFacts } from '../../model/protection-facts.ts';
 import { adviseOnAllNamespaces } from '../../views/advice/shared-entries.ts';
 import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
 import { describeReach, warnOfLeftCommands } from '../../views/exceptions/left-commands.ts';

@@ -3,23 +3,23 @@
 import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
 import { listUnseenStarts } from '@runtime-enforcer/api/learning/learning-coverage';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
-import { findNewlyDeniedEntrypoints } from '@runtime-enforcer/api/policy/changes/denied-commands';
+import { findNewlyDeniedEntrypoints } from '../../forecast/denied-commands.ts';
 import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { isOfImage } from '@runtime-enforcer/api/schema/image-reference';
-import { REPORT_DELAY_MS } from '@runtime-enforcer/api/status/workloads/observation';
+import { REPORT_DELAY_MS } from '../../evidence/observation.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { shellWord } from '../../output/shell-word.ts';
-import { findStartMs } from '../../views/workloads/workload-history.ts';
-import { groupByWorkload, listWorkloads } from '../../views/workloads/workload-pods.ts';
-import { workloadOfViolation } from '../../views/workloads/workload-rows.ts';
+import { findStartMs } from '../../forecast/workload-history.ts';
+import { groupByWorkload, listWorkloads } from '../../model/workload-pods.ts';
+import { workloadOfViolation } from '../../model/workload-rows.ts';
 
 const INSIST = 'To switch to protect mode anyway, run the command with --yes.';
 

@@ -3,7 +3,7 @@
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { containsScope, settingsIn } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { findImageReason, type WorkloadOrigin } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { findImageReason, type WorkloadOrigin } from '../../evidence/narrow-scope.ts';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { type Settings, splitSettings, hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
@@ -19,8 +19,8 @@ import {
   type ExceptionHolder,
   fetchCheckedContainers,
   findCovered,
-} from '../../views/exceptions/exception-coverage.ts';
-import { IMAGE_REASONS, readOrigins } from '../../views/exceptions/lasting-scope.ts';
+} from '../../model/exception-coverage.ts';
+import { IMAGE_REASONS, readOrigins } from '../../model/lasting-scope.ts';
 import { remedyCommand } from '../../views/advice/violation-remedies.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';

@@ -2,7 +2,7 @@
 // any violation is deleted with its policy. It can be the only evidence of an attack, so a command can warn first.
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { recordsOf } from '@runtime-enforcer/api/policy/links';
+import { recordsOf } from '../../evidence/links.ts';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { ViolationItem } from '@runtime-enforcer/api/status/violations/violation-rows';

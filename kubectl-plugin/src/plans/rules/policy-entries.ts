@@ -2,7 +2,7 @@
 // changes would have the effect that the user wants.
 import { generatedPattern } from '@runtime-enforcer/api/paths/generated-name';
 import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import { followLink, recordsOf } from '@runtime-enforcer/api/policy/links';
+import { followLink, recordsOf } from '../../evidence/links.ts';
 import { decidePath, isRestrictedPath } from '@runtime-enforcer/api/policy/matcher';
 import { listablePath, mayBeDropped, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
@@ -17,11 +17,11 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
-import type { WorkloadContainer, NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
-import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { findOmission, type Omission } from '@runtime-enforcer/api/advice/bulk-allowance';
-import { findCoveredAttack } from '@runtime-enforcer/api/advice/doubts';
-import { findApplied, listPrinted, type Option, type Outlet } from '@runtime-enforcer/api/advice/outlets';
+import type { WorkloadContainer, NarrowScope } from '../../evidence/narrow-scope.ts';
+import type { Advice } from '../../advice/adviser.ts';
+import { findOmission, type Omission } from '../../advice/bulk-allowance.ts';
+import { findCoveredAttack } from '../../advice/doubts.ts';
+import { findApplied, listPrinted, type Option, type Outlet } from '../../advice/outlets.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../../base/plugin-error.ts';
@@ -29,7 +29,7 @@ import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
 import { isOnTrial, listPolicyCopies } from '../../cluster/policy-lookup.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { IMAGE_REASONS, withImageReasons } from '../../views/exceptions/lasting-scope.ts';
+import { IMAGE_REASONS, withImageReasons } from '../../model/lasting-scope.ts';
 import { describeAttack, describeLastingSuspicion } from '../../views/exceptions/left-commands.ts';
 import type { RuleChange } from '../../rules/rule-edits.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -47,9 +47,9 @@ import {
   type StoredAdvice,
 } from '../../views/advice/next-steps.ts';
 import { nameWorkload } from '../../views/advice/violation-summary.ts';
-import { listNeighbours } from '../../views/pods/protection-facts.ts';
-import { withVolumeStates } from '../../views/violations/volume-states.ts';
-import { isOfWorkload } from '../../views/workloads/workload-rows.ts';
+import { listNeighbours } from '../../model/protection-facts.ts';
+import { withVolumeStates } from '../../model/volume-states.ts';
+import { isOfWorkload } from '../../model/workload-rows.ts';
 import { describeSuggestions, findShellSuggestions } from '../../views/advice/shell-suggestions.ts';
 import {
   followsDefault,

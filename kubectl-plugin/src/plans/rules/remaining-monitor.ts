@@ -26,8 +26,8 @@ import { formatParagraphs, joinEqualParagraphs, type Paragraph } from '../../out
 import { shellWord } from '../../output/shell-word.ts';
 import { monitorCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
-import { fetchCheckedContainers, findCovered } from '../../views/exceptions/exception-coverage.ts';
-import { readOrigins } from '../../views/exceptions/lasting-scope.ts';
+import { fetchCheckedContainers, findCovered } from '../../model/exception-coverage.ts';
+import { readOrigins } from '../../model/lasting-scope.ts';
 import type { Shortfall } from '../plan.ts';
 import { clusterScope } from '../protect/namespace-policy.ts';
 import { toProtectWords } from '../protect/readiness-steps.ts';

@@ -16,7 +16,7 @@ import {
 } from '../../cluster/objects.ts';
 import { describePolicy } from '../../cluster/policy-lookup.ts';
 import { namespacedExceptions } from '../../rules/policy-exceptions.ts';
-import type { ExceptionHolder } from '../../views/exceptions/exception-coverage.ts';
+import type { ExceptionHolder } from '../../model/exception-coverage.ts';
 import type { ChangedPolicy } from './exception-notes.ts';
 
 export interface RuleSource {

@@ -10,7 +10,7 @@ import {
   settingsIn,
 } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { describeLink, followLink } from '@runtime-enforcer/api/policy/links';
+import { describeLink, followLink } from '../../evidence/links.ts';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import { allRules, HOST_FILES, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
@@ -57,7 +57,7 @@ import { warnAfterClusterOmit, warnAfterOmit } from '../protect/recording.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { listCopies } from '../../views/pods/protection-facts.ts';
+import { listCopies } from '../../model/protection-facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([

@@ -2,10 +2,10 @@
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { needsRestart } from '@runtime-enforcer/api/status/workloads/readiness-step';
+import { needsRestart } from '../../forecast/readiness-step.ts';
 import { findReplacement } from '../../views/workloads/binding-step.ts';
-import type { NamedReadiness } from '../../views/workloads/listed-readiness.ts';
-import type { WorkloadDetails } from '../../views/workloads/workload-rows.ts';
+import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
+import type { WorkloadDetails } from '../../model/workload-rows.ts';
 import { findRestart, toWaitingFacts } from '../protect/readiness-steps.ts';
 import {
   findBinding,

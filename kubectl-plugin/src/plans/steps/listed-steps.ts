@@ -3,20 +3,20 @@ import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { pluginPrefix, withoutPluginName } from '../../base/programs.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
-import type { AbsentWorkload } from '../../output/absent-workloads.ts';
-import { formatStep, type ListedReadiness, type ListedStep } from '../../output/readiness.ts';
+import type { AbsentWorkload } from '../../forecast/absent-workloads.ts';
+import { formatStep, type ListedReadiness, type ListedStep } from '../../forecast/readiness-report.ts';
 import { formatClusterCommand, shellWord } from '../../output/shell-word.ts';
-import { formatNotes, hasNote } from '../../output/workload-notes.ts';
-import type { AdvisedWorkload } from '../../output/workload-row.ts';
+import { formatNotes, hasNote } from '../../model/workload-notes.ts';
+import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
 import { describeCommit } from '../../views/workloads/binding-step.ts';
-import { listAbsentWorkloads, type NamedReadiness } from '../../views/workloads/listed-readiness.ts';
+import { listAbsentWorkloads, type NamedReadiness } from '../../forecast/listed-readiness.ts';
 import {
   describeWorkloads,
   distinctViolations,
   type WorkloadDetails,
   type WorkloadFacts,
   workloadOfViolation,
-} from '../../views/workloads/workload-rows.ts';
+} from '../../model/workload-rows.ts';
 import { findRestart } from '../protect/readiness-steps.ts';
 import { isSelected } from '../protect/workload-steps.ts';
 import { chooseGradualStep, chooseNextStep } from './choice.ts';

@@ -3,9 +3,9 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { statusErrorOf } from '../../cluster/objects.ts';
-import { DenialForecast, type ForecastDenial } from '../../views/workloads/denial-forecast.ts';
-import type { NamedReadiness } from '../../views/workloads/listed-readiness.ts';
-import type { WorkloadDetails, WorkloadFacts } from '../../views/workloads/workload-rows.ts';
+import { DenialForecast, type ForecastDenial } from '../../forecast/denial-forecast.ts';
+import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
+import type { WorkloadDetails, WorkloadFacts } from '../../model/workload-rows.ts';
 import { findMissedPods } from '../protect/workload-steps.ts';
 import type { Step } from './step.ts';
 

@@ -3,7 +3,7 @@
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { WorkloadRow } from '../../output/workload-row.ts';
+import type { WorkloadRow } from '../../model/workload-row.ts';
 import { findBindingStep, type Replacement, toExportCommand } from '../../views/workloads/binding-step.ts';
 
 /**

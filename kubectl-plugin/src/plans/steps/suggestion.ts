@@ -1,8 +1,8 @@
 // Turns a step and its risk into the text of the column NEXT STEP. People and scripts run that column without reading
 // anything else, so a step with a risk is replaced by a command that changes nothing.
 import { formatClusterCommand } from '../../output/shell-word.ts';
-import type { WorkloadRow } from '../../output/workload-row.ts';
-import type { ForecastDenial } from '../../views/workloads/denial-forecast.ts';
+import type { WorkloadRow } from '../../model/workload-row.ts';
+import type { ForecastDenial } from '../../forecast/denial-forecast.ts';
 import type { Risk } from './risks.ts';
 import { type Step, toWords } from './step.ts';
 

@@ -24,7 +24,7 @@ import {
 import { shortList } from '../../output/named.ts';
 import { toTemporaryChange } from '../../rules/policy-exceptions.ts';
 import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
-import { listCopies } from '../../views/pods/protection-facts.ts';
+import { listCopies } from '../../model/protection-facts.ts';
 import { type Plan, reporting, saying, type Wait, type Write } from '../plan.ts';
 import { toCopyChange, toUpdatedCopy } from '../policy-copies.ts';
 import { clusterScope } from '../protect/namespace-policy.ts';

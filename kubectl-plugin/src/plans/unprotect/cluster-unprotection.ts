@@ -29,7 +29,7 @@ import { awaitClusterPolicy, createControllerTimeout } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { toUpdatedCopy } from '../policy-copies.ts';
 import { findRemainingDenials } from './remaining-denials.ts';
-import { listPolicies, listCopies } from '../../views/pods/protection-facts.ts';
+import { listPolicies, listCopies } from '../../model/protection-facts.ts';
 import { withMarkForPause } from '../protect/privileged-refusal.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 

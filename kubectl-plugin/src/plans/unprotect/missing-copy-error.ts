@@ -9,7 +9,7 @@ import { ignoreForbidden } from '../../cluster/objects.ts';
 import { policyName } from '../../cluster/resource-names.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { listPolicies } from '../../views/pods/protection-facts.ts';
+import { listPolicies } from '../../model/protection-facts.ts';
 import { findMissingCopies } from './missing-copies.ts';
 import type { MonitorRequest } from './temporary-monitor.ts';
 

@@ -20,7 +20,7 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { named, shortList } from '../../output/named.ts';
-import { listPolicies } from '../../views/pods/protection-facts.ts';
+import { listPolicies } from '../../model/protection-facts.ts';
 import { describeLost, findLost } from '../rules/lost-violations.ts';
 import { clusterScope, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
 import { pluginPrefix } from '../../base/programs.ts';

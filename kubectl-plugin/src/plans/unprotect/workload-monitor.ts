@@ -1,6 +1,6 @@
 // Builds the plan of `policy monitor --workload --for`, which switches a workload to monitor mode in one policy for a
 // limited time. The workload does not have to exist yet.
-import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { RECORDING_COST } from '../../advice/adviser.ts';
 import { isTrial, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import {
@@ -27,11 +27,11 @@ import { containerNames } from '../../cluster/workloads.ts';
 import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { toTemporaryChange, workloadOperand } from '../../rules/policy-exceptions.ts';
-import { listPolicies } from '../../views/pods/protection-facts.ts';
+import { listPolicies } from '../../model/protection-facts.ts';
 import { monitorCommand, recordingCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
-import { findNamedPods } from '../../views/workloads/workload-names.ts';
-import { listWorkloads } from '../../views/workloads/workload-pods.ts';
+import { findNamedPods } from '../../model/workload-names.ts';
+import { listWorkloads } from '../../model/workload-pods.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { withoutFutileWaits } from './break-glass.ts';
 import { findMissingCopyError } from './missing-copy-error.ts';

@@ -20,8 +20,8 @@ import {
   proposalOf,
   PROPOSALS,
 } from '../../cluster/objects.ts';
-import { errorsOf, isParsed, orError, toAgentFacts } from '../../views/pods/protection-facts.ts';
-import { toWorkloadObject, workloadSelector } from '../../views/workloads/workload-pods.ts';
+import { errorsOf, isParsed, orError, toAgentFacts } from '../../model/protection-facts.ts';
+import { toWorkloadObject, workloadSelector } from '../../model/workload-pods.ts';
 import { WORKLOADS } from '../../cluster/workloads.ts';
 import { type NamespaceModel, toNamespaceModel } from './namespace-model.ts';
 import { createResourceWatch } from './resource-watch.ts';

@@ -9,22 +9,18 @@ import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { type CheckedContainers, listCheckedContainers } from '../../views/exceptions/exception-coverage.ts';
+import { type CheckedContainers, listCheckedContainers } from '../../model/exception-coverage.ts';
 import { isFinished } from '../../base/kube-types.ts';
 import { withSteps } from '../../plans/protect/readiness-steps.ts';
-import { listReadiness, type ReadinessContext } from '../../views/workloads/listed-readiness.ts';
+import { listReadiness, type ReadinessContext } from '../../forecast/listed-readiness.ts';
 import { withUnlistableNotes } from '../../views/workloads/unlistable-workloads.ts';
-import { ownersIn } from '../../views/workloads/workload-pods.ts';
-import { countPodsByPolicy } from '../../views/pods/pod-protection.ts';
-import { podStatesIn, type WorkloadFacts } from '../../views/workloads/workload-rows.ts';
-import { describeAbsentWorkload } from '../../output/absent-workloads.ts';
+import { ownersIn } from '../../model/workload-pods.ts';
+import { countPodsByPolicy } from '../../model/pod-protection.ts';
+import { podStatesIn, type WorkloadFacts } from '../../model/workload-rows.ts';
+import { describeAbsentWorkload } from '../../forecast/absent-workloads.ts';
 import { listAbsentSteps, listWorkloadSteps } from '../../plans/steps/listed-steps.ts';
-import {
-  type AdvisedWorkload,
-  STATES,
-  type WorkloadRow,
-  type WorkloadState,
-} from '../../output/workload-row.ts';
+import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
+import { STATES, type WorkloadRow, type WorkloadState } from '../../model/workload-row.ts';
 import { groupViolations } from './violation-groups.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 

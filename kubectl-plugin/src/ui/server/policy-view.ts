@@ -15,7 +15,7 @@ import {
   SWITCH_NAMES,
 } from '@runtime-enforcer/api/resources/rule-settings';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { deniedExecs } from '@runtime-enforcer/api/status/violations/denied-execs';
+import { deniedExecs } from '../../forecast/denied-execs.ts';
 import { isReported, rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
@@ -29,7 +29,7 @@ import { containerNames } from '../../cluster/workloads.ts';
 import { counted } from '../../output/named.ts';
 import { isWholeScopeMonitor, type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
-import { type ExceptionHolder, findCovered } from '../../views/exceptions/exception-coverage.ts';
+import { type ExceptionHolder, findCovered } from '../../model/exception-coverage.ts';
 import type { Route } from './route.ts';
 import { describeEffects, describeSwitches } from './rule-effects.ts';
 import type { ViolationGroup } from './violation-groups.ts';

@@ -1,4 +1,4 @@
-import { oncePerObject } from '@runtime-enforcer/api/base/memoize';
+import { oncePerObject } from '../../base/memoize.ts';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import {
   conditionWarnings,
@@ -7,7 +7,7 @@ import {
 } from '@runtime-enforcer/api/learning/restriction-messages';
 import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import { type ContainerCoverage, learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
-import { type ReviewedPattern, reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
+import { type ReviewedPattern, reviewPatterns } from '../../review/pattern-review.ts';
 import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/learning/promotion';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
 import {
@@ -16,15 +16,15 @@ import {
   risksOf,
   ruleWarnings,
   volumeGaps,
-} from '@runtime-enforcer/api/learning/proposal-messages';
+} from '../../review/proposal-messages.ts';
 import type {
   Observation,
   WorkloadPolicyProposal,
 } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { describeCoverage, hasVaried } from '../../views/proposals/proposal-findings.ts';
 import type { NamespaceModel } from './namespace-model.ts';
-import { workloadKeyOf } from '../../views/workloads/workload-rows.ts';
-import { summarizeProposal } from '../../views/proposals/proposal-summary.ts';
+import { workloadKeyOf } from '../../model/workload-rows.ts';
+import { summarizeProposal } from '../../review/proposal-summary.ts';
 import type { PodSpec } from '../../base/kube-types.ts';
 import type { ObjectRef } from '../../cluster/objects.ts';
 import { matching, toPaged } from './paging.ts';

@@ -1,6 +1,6 @@
-import { READINESS_VALUES } from '../../output/readiness.ts';
-import { ALLOW_LIST_STAGES } from '../../output/words.ts';
-import { STATES, type WorkloadState } from '../../output/workload-row.ts';
+import { READINESS_VALUES } from '../../forecast/readiness-report.ts';
+import { ALLOW_LIST_STAGES } from '../../views/words.ts';
+import { STATES, type WorkloadState } from '../../model/workload-row.ts';
 
 const VIEWS = [
   'overview',

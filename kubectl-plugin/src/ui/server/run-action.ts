@@ -63,7 +63,7 @@ import { warnOfPromotion } from './proposal-view.ts';
 
 import colors from 'picocolors';
 import { clusterNow } from '../../base/cluster-clock.ts';
-import { listPolicies } from '../../views/pods/protection-facts.ts';
+import { listPolicies } from '../../model/protection-facts.ts';
 
 interface ActionTarget {
   readonly client: ApiClient;

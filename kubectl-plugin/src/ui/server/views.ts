@@ -5,11 +5,11 @@ import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { counted, named } from '../../output/named.ts';
-import { READINESS_VALUES } from '../../output/readiness.ts';
-import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../output/words.ts';
+import { READINESS_VALUES } from '../../forecast/readiness-report.ts';
+import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../views/words.ts';
 import type { RunningAction } from './actions.ts';
 import type { ClusterSnapshot } from './cluster-cache.ts';
-import { isParsed } from '../../views/pods/protection-facts.ts';
+import { isParsed } from '../../model/protection-facts.ts';
 import {
   foldCopies,
   listClusterExceptions,
@@ -25,10 +25,11 @@ import type { Route } from './route.ts';
 import { selectWorst } from './violation-groups.ts';
 import { countViolations, reportingOf, toViolationPage, toViolationsView } from './violation-view.ts';
 import type { ObjectRef } from '../../cluster/objects.ts';
-import { groupByWorkload } from '../../views/workloads/workload-pods.ts';
-import { podStatesIn } from '../../views/workloads/workload-rows.ts';
+import { groupByWorkload } from '../../model/workload-pods.ts';
+import { podStatesIn } from '../../model/workload-rows.ts';
 import { formatCsv } from '../../output/csv.ts';
-import { CSV_COLUMNS, STATES } from '../../output/workload-row.ts';
+import { CSV_COLUMNS } from '../../forecast/listed-workload.ts';
+import { STATES } from '../../model/workload-row.ts';
 import { describeRecentlyDisplaced } from '../../views/violations/displaced-violations.ts';
 import { currentClusterOptions, pluginPrefix } from '../../base/programs.ts';
 

@@ -3,7 +3,7 @@ import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
-import { describeShellMismatch } from '@runtime-enforcer/api/policy/shell-mismatch';
+import { describeShellMismatch } from '../../explain/shell-mismatch.ts';
 import { nameFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import {
   mergeViolation,
@@ -15,12 +15,12 @@ import { rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import { modeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violations/violation-rank';
 import { withRecordedArguments } from '@runtime-enforcer/api/status/violations/violation-rows';
-import { NamespaceEvidence } from '@runtime-enforcer/api/status/violations/violation-evidence';
-import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied } from '@runtime-enforcer/api/advice/outlets';
+import { NamespaceEvidence } from '../../evidence/violation-evidence.ts';
+import type { Advice } from '../../advice/adviser.ts';
+import { findApplied } from '../../advice/outlets.ts';
 import type { NamespacePods } from '../../views/advice/attack-response.ts';
 import { describeNearby } from '../../views/violations/violation-evidence.ts';
-import { distinctViolations, workloadOfViolation } from '../../views/workloads/workload-rows.ts';
+import { distinctViolations, workloadOfViolation } from '../../model/workload-rows.ts';
 import { formatArguments } from '../../output/shell-word.ts';
 import type { Action } from './actions.ts';
 import type { Paged } from './paging.ts';
@@ -32,7 +32,7 @@ import {
 } from '../../views/advice/next-steps.ts';
 import { adviseNow, rulesFor } from '../../views/advice/violation-remedies.ts';
 import { explainCommand } from '../../views/advice/violation-list-steps.ts';
-import { findBlockedWorkload } from '@runtime-enforcer/api/advice/unprepared-release';
+import { findBlockedWorkload } from '../../advice/unprepared-release.ts';
 
 /**
  * The violations of one kind of exec in all pods of a workload. One executable can have several groups, for example one

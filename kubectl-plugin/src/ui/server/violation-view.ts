@@ -1,5 +1,5 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import { ACTION_NAMES, REASON_NAMES } from '../../output/words.ts';
+import { ACTION_NAMES, REASON_NAMES } from '../../views/words.ts';
 import type { NamespaceModel } from './namespace-model.ts';
 import { matching, type Paged, toPaged } from './paging.ts';
 import { compareGroups, type ViolationGroup } from './violation-groups.ts';

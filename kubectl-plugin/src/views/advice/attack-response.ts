@@ -1,7 +1,7 @@
 // Builds the advice on what to do if a violation is an attack. None of the suggested commands changes a policy or a
 // violation, or starts a program in the attacked container.
-import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { EVIDENCE_CONTAINER, findCopyObstacle } from '@runtime-enforcer/api/policy/debug-container';
+import type { Advice } from '../../advice/adviser.ts';
+import { EVIDENCE_CONTAINER, findCopyObstacle } from '../../explain/debug-container.ts';
 import { subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';

@@ -1,6 +1,6 @@
 // Builds the warning that lists the recorded shell commands which a change will begin to deny. Commands such as
 // `protect` and `bind` print this warning.
-import { findNewlyDeniedCommands } from '@runtime-enforcer/api/policy/changes/denied-commands';
+import { findNewlyDeniedCommands } from '../../forecast/denied-commands.ts';
 import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -12,7 +12,7 @@ import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { indentLine, type Line } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { toShellCommandLine } from './shell-suggestions.ts';
-import { isOfWorkload, workloadOfViolation } from '../workloads/workload-rows.ts';
+import { isOfWorkload, workloadOfViolation } from '../../model/workload-rows.ts';
 
 /** A stored policy with its violations, paired with the spec that it will have after a change. */
 export type PolicyChange = readonly [policy: WorkloadPolicy, next: WorkloadPolicySpec];

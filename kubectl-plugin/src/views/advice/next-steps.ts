@@ -1,12 +1,12 @@
 // Writes the two kinds of advice that follow a violation: what to do if it is an attack, and what to do if the workload
 // needs the program. `advise` in lib/api chooses the rules to suggest, and this file words them as commands.
-import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied, listPrinted, type Outlet, withoutDoubted } from '@runtime-enforcer/api/advice/outlets';
+import { type Advice, RECORDING_COST } from '../../advice/adviser.ts';
+import { findApplied, listPrinted, type Outlet, withoutDoubted } from '../../advice/outlets.ts';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { ViolationEvidence } from '@runtime-enforcer/api/status/violations/violation-evidence';
+import type { ViolationEvidence } from '../../evidence/violation-evidence.ts';
 import { escapeLine, type Line } from '../../base/line.ts';
 import {
   type Paragraph,

@@ -1,14 +1,14 @@
 // Suggests the steps for a new version of a workload whose shell commands are denied: switch the workload to monitor
 // mode for a limited time, record its shell commands, allow them, and return to protect mode.
 import { isDeepStrictEqual } from 'node:util';
-import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { type Advice, RECORDING_COST } from '../../advice/adviser.ts';
 import {
   beganWithRelease,
   findBlockedWorkload,
   findLeftStarts,
   type AllowedScope,
   type WorkloadHistory,
-} from '@runtime-enforcer/api/advice/unprepared-release';
+} from '../../advice/unprepared-release.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -31,7 +31,7 @@ import {
 import type { Paragraph } from '../../output/paragraphs.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { hasRollouts } from '../workloads/rollout-progress.ts';
+import { hasRollouts } from '../../model/rollout-progress.ts';
 import { settingsCommand, policyOperand } from './violation-remedies.ts';
 
 /**

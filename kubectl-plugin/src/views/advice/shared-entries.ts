@@ -1,11 +1,11 @@
 // Suggests one exception for all namespaces, if several namespaces need the same shell commands.
-import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { ALL_NAMESPACES_COST, findSharedEntries } from '@runtime-enforcer/api/advice/shared-entries';
+import type { Advice } from '../../advice/adviser.ts';
+import { ALL_NAMESPACES_COST, findSharedEntries } from '../../advice/shared-entries.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
-import { fetchClusterPolicies } from '../workloads/listed-readiness.ts';
+import { fetchClusterPolicies } from '../../forecast/listed-readiness.ts';
 import type { ShellSuggestion } from './shell-suggestions.ts';
 import { settingsCommand } from './violation-remedies.ts';
 

@@ -1,12 +1,12 @@
 // Formats the shell commands that the plugin suggests allowing for a container, with when each was seen and the plugin
 // commands that allow them. Those commands spell out their rules, so later violations do not change what they add.
-import { type Advice, LAST_RESORT_PAGE } from '@runtime-enforcer/api/advice/adviser';
-import { listPrinted, type OptionKind, type Outlet } from '@runtime-enforcer/api/advice/outlets';
+import { type Advice, LAST_RESORT_PAGE } from '../../advice/adviser.ts';
+import { listPrinted, type OptionKind, type Outlet } from '../../advice/outlets.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import type { NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import type { NarrowScope } from '../../evidence/narrow-scope.ts';
 import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';

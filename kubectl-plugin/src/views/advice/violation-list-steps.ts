@@ -1,7 +1,7 @@
 // Builds the advice that the command `violations` prints below its table.
-import { type AdvisedExec, findSuspicions } from '@runtime-enforcer/api/advice/adviser';
-import { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';
-import { findApplied } from '@runtime-enforcer/api/advice/outlets';
+import { type AdvisedExec, findSuspicions } from '../../advice/adviser.ts';
+import { isIntendedDenial } from '../../advice/doubts.ts';
+import { findApplied } from '../../advice/outlets.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -23,9 +23,9 @@ import {
 import { counted } from '../../output/named.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { adviseOnAttack } from './attack-response.ts';
-import { withImageReasons } from '../exceptions/lasting-scope.ts';
+import { withImageReasons } from '../../model/lasting-scope.ts';
 import { adviseOnAllowedElsewhere } from './shared-entries.ts';
-import { listPodsByName } from '../pods/protection-facts.ts';
+import { listPodsByName } from '../../model/protection-facts.ts';
 import {
   adviseOnRecordedShells,
   describeOtherWorkloads,
@@ -34,7 +34,7 @@ import {
   mayBeAttack,
   nameWorkload,
 } from './violation-summary.ts';
-import { workloadOfViolation } from '../workloads/workload-rows.ts';
+import { workloadOfViolation } from '../../model/workload-rows.ts';
 import type { ViolationRow } from '../violations/violation-table.ts';
 import { adviseOnViolations, findGravest, type StoredAdvice, withoutBlocked } from './next-steps.ts';
 import {

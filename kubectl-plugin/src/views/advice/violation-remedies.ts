@@ -1,22 +1,14 @@
 // Turns the fixes that lib/api suggests for violations into changes of a policy, and into commands that make them.
 import { isDeepStrictEqual } from 'node:util';
-import { advise, type AdvisedExec, type Advice } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied, type Option } from '@runtime-enforcer/api/advice/outlets';
+import { advise, type AdvisedExec, type Advice } from '../../advice/adviser.ts';
+import { findApplied, type Option } from '../../advice/outlets.ts';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
-import {
-  DEBUG_CONTAINER,
-  DEBUG_SETTINGS,
-  type DebugAccess,
-} from '@runtime-enforcer/api/policy/debug-container';
+import { DEBUG_CONTAINER, DEBUG_SETTINGS, type DebugAccess } from '../../explain/debug-container.ts';
 import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import {
-  type NarrowScope,
-  type WorkloadContainer,
-  scopeFor,
-} from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { type NarrowScope, type WorkloadContainer, scopeFor } from '../../evidence/narrow-scope.ts';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';

@@ -1,14 +1,14 @@
 // The short advice that `violations` prints below its table if the full advice is too long for a terminal. It counts
 // the workloads instead of advising on each violation, but it names every workload with a listed violation that looks
 // like an injection or concerns a file that the container may have written.
-import type { Advice } from '@runtime-enforcer/api/advice/adviser';
+import type { Advice } from '../../advice/adviser.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { counted } from '../../output/named.ts';
 import type { Paragraph } from '../../output/paragraphs.ts';
-import { workloadOfViolation } from '../workloads/workload-rows.ts';
+import { workloadOfViolation } from '../../model/workload-rows.ts';
 
 /** A listed violation with its policy, and with the reason why it looks suspicious, if there is one. */
 export type Finding = Pick<Advice<ViolationRecord>, 'policy' | 'exec' | 'suspicion'>;

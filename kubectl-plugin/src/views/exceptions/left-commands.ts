@@ -1,7 +1,7 @@
 // Lists the shell commands that `policy allow --from-violations -A` has left out, each with its reason. If a narrow
 // rule can allow a shell command, the list also has the command that adds the rule.
-import { type Advice, advise, type AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
-import type { BulkException, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-exceptions';
+import { type Advice, advise, type AdvisedExec } from '../../advice/adviser.ts';
+import type { BulkException, LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
 import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
@@ -10,10 +10,10 @@ import { indentLine, type Line, toCommandLine } from '../../base/line.ts';
 import type { Note } from '../../base/terminal.ts';
 import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { shellWord } from '../../output/shell-word.ts';
-import { BULK_REASON } from './bulk-exceptions.ts';
+import { BULK_REASON } from '../../forecast/bulk-exceptions.ts';
 import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from '../advice/shell-suggestions.ts';
 import { settingsCommand, settingsWords } from '../advice/violation-remedies.ts';
-import { workloadOfViolation } from '../workloads/workload-rows.ts';
+import { workloadOfViolation } from '../../model/workload-rows.ts';
 
 /**
  * The reasons for not allowing a shell command, in the order of printing. Each follows the words "Left out, because".

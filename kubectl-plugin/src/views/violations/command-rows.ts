@@ -7,7 +7,7 @@ import {
 } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { groupsOf } from '../../base/groups.ts';
 import { formatArguments } from '../../output/shell-word.ts';
-import { workloadOfViolation } from '../workloads/workload-rows.ts';
+import { workloadOfViolation } from '../../model/workload-rows.ts';
 import { recordedIn, type ViolationRow } from './violation-table.ts';
 
 /**

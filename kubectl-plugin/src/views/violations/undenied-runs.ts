@@ -1,16 +1,16 @@
 // `explain` says what would happen to the next exec. This file adds notes on the past: when the container ran
 // unchecked, and when the program was found already running.
-import { recordsOf } from '@runtime-enforcer/api/policy/links';
+import { recordsOf } from '../../evidence/links.ts';
 import { parseUncheckedStart } from '@runtime-enforcer/api/resources/container-event';
 import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
-import type { ExecQuery } from '@runtime-enforcer/api/status/workloads/known-file';
+import type { ExecQuery } from '../../explain/known-file.ts';
 import type { ContainerEvent } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { Pod } from '../../base/kube-types.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { findWorkloadOf, readPodOwners } from '../../cluster/pod-owners.ts';
-import { describeUncheckedStarts } from '../pods/pod-protection.ts';
-import { listPodsByName } from '../pods/protection-facts.ts';
+import { describeUncheckedStarts } from '../../model/pod-protection.ts';
+import { listPodsByName } from '../../model/protection-facts.ts';
 
 /**
  * Returns a sentence for each time that the container ran unchecked, in the given pod or in any pod of its workload.

@@ -4,10 +4,7 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import { earlier } from '@runtime-enforcer/api/schema/timestamp';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
-import {
-  sumOverPods,
-  type ViolationEvidence,
-} from '@runtime-enforcer/api/status/violations/violation-evidence';
+import { sumOverPods, type ViolationEvidence } from '../../evidence/violation-evidence.ts';
 import type { Line } from '../../base/line.ts';
 import { counted, shortList } from '../../output/named.ts';
 import { formatArguments } from '../../output/shell-word.ts';

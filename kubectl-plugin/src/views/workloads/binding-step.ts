@@ -3,8 +3,8 @@
 import type { Pod } from '../../base/kube-types.ts';
 import { isReady, isTerminating } from '../../cluster/components.ts';
 import { describeCommittedLabel } from '../../cluster/git-managers.ts';
-import { ALL_PODS_STOP } from './rollout-progress.ts';
-import type { WorkloadPods } from './workload-pods.ts';
+import { ALL_PODS_STOP } from '../../model/rollout-progress.ts';
+import type { WorkloadPods } from '../../model/workload-pods.ts';
 
 /**
  * The warning for a workload that a Kubernetes operator manages. It says why adding, changing or removing the policy

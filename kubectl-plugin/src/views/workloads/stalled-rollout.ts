@@ -12,7 +12,7 @@ import {
 import { kubectlPrefix } from '../../base/programs.ts';
 import type { Warning } from '../../base/terminal.ts';
 import type { WorkloadResource } from '../../cluster/workloads.ts';
-import { findRolloutBlocker } from './rollout-progress.ts';
+import { findRolloutBlocker } from '../../model/rollout-progress.ts';
 
 export interface StalledRollout {
   readonly resource: WorkloadResource;

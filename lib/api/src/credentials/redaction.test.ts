@@ -1,10 +1,10 @@
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { hasMark, parseRecordedArgument, replaceMarks } from '../shell/redaction-mark.ts';
-import { ContainerCredentials } from './container-credentials.ts';
-import { CredentialCandidates } from './credential-candidates.ts';
+import { ContainerCredentials } from '@runtime-enforcer/agent/base/container-credentials';
+import { CredentialCandidates } from '@runtime-enforcer/agent/nri/credential-candidates';
 import { CREDENTIAL_FORMS } from './credential-forms.ts';
-import { describeListedCredentials } from './listed-credentials.ts';
+import { describeListedCredentials } from '@runtime-enforcer/kubectl-plugin/rules/listed-credentials';
 import { redactArguments } from './redaction.ts';
 
 const TOKEN = 'tk9Xq2LmVb77';

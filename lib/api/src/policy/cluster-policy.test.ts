@@ -7,7 +7,10 @@ import {
 } from '../resources/cluster-workload-policy.ts';
 import { workloadPolicyObject } from '../resources/plain-object.ts';
 import { formatFieldError, type Parsed } from '../schema/field-error.ts';
-import { summarizeNamespaces, type StateInNamespace } from '../status/workloads/namespace-summary.ts';
+import {
+  summarizeNamespaces,
+  type StateInNamespace,
+} from '@runtime-enforcer/controller/cluster-policies/namespace-summary';
 import { admissionOf, readCrd } from '../testing/custom-resource.ts';
 import { structuralProblems } from '../testing/structural-schema.ts';
 import {

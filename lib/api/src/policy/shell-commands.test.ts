@@ -14,7 +14,7 @@ import dangerous from './dangerous-executables.json' with { type: 'json' };
 import { pathWarnings } from './changes/path-warnings.ts';
 import { allowEntries, allRules, compareRules, denyEntries } from './changes/rule-changes.ts';
 import { shellAccessOf } from './shell-access.ts';
-import { describeShellMismatch } from './shell-mismatch.ts';
+import { describeShellMismatch } from '@runtime-enforcer/kubectl-plugin/explain/shell-mismatch';
 
 const SHELL = '/usr/bin/dash';
 const PING = 'ping -c1 {}';

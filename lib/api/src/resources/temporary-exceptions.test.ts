@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { API_VERSION, TEMPORARY_EXCEPTIONS_KEY as KEY } from './api-names.ts';
-import { toExported } from './exported-policy.ts';
+import { toExported } from '@runtime-enforcer/kubectl-plugin/cluster/exported-policy';
 import { MAX_PATHS_PER_CONTAINER } from './limits.ts';
 import { workloadPolicyObject } from './plain-object.ts';
 import { MAX_TEMPORARY_BYTES } from './temporary-exceptions.ts';

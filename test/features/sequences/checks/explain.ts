@@ -1,4 +1,4 @@
-import type { ExecDecision } from '@runtime-enforcer/api/status/workloads/exec-decision';
+import type { ExecDecision } from '@runtime-enforcer/kubectl-plugin/explain/exec-decision';
 import type { KernelDecision } from '../../../harness/memory-cluster/memory-kernel.ts';
 import { SERVER } from '../../../harness/memory-cluster/workload-objects.ts';
 import { EXECS } from '../applications.ts';

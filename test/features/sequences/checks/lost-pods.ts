@@ -1,4 +1,4 @@
-import type { ExecDecision } from '@runtime-enforcer/api/status/workloads/exec-decision';
+import type { ExecDecision } from '@runtime-enforcer/kubectl-plugin/explain/exec-decision';
 import { APPLICATIONS, EXECS } from '../applications.ts';
 import type { Check } from '../world.ts';
 

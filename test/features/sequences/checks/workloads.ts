@@ -1,4 +1,5 @@
-import type { ListedWorkload, WorkloadState } from '../../../../kubectl-plugin/src/output/workload-row.ts';
+import type { ListedWorkload } from '../../../../kubectl-plugin/src/forecast/listed-workload.ts';
+import type { WorkloadState } from '../../../../kubectl-plugin/src/model/workload-row.ts';
 import { APPLICATIONS, EXECS } from '../applications.ts';
 import type { Check, Instance } from '../world.ts';
 

@@ -1,6 +1,6 @@
 // An attack is denied, and a responder runs every command that the product prints for it.
 
-import { recordsOf } from '@runtime-enforcer/api/policy/links';
+import { recordsOf } from '@runtime-enforcer/kubectl-plugin/evidence/links';
 import { splitWords } from '../../../harness/memory-cluster/memory-plugin.ts';
 import { SERVER } from '../../../harness/memory-cluster/workload-objects.ts';
 import { POLICIES, policyOf } from '../../../../kubectl-plugin/src/cluster/objects.ts';

@@ -1,4 +1,4 @@
-import type { ListedWorkload } from '../../../../kubectl-plugin/src/output/workload-row.ts';
+import type { ListedWorkload } from '../../../../kubectl-plugin/src/forecast/listed-workload.ts';
 import { APPLICATIONS, CLUSTER_POLICY } from '../applications.ts';
 import { reportCommand, runChecked } from '../checked-command.ts';
 import { listPolicies } from '../intent.ts';

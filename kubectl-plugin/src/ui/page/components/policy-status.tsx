@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { counted } from '../../../output/named.ts';
-import { ROLLOUT_NAMES, SCOPE_NAMES } from '../../../output/words.ts';
+import { ROLLOUT_NAMES, SCOPE_NAMES } from '../../../views/words.ts';
 import type { NodeRow } from '../../server/namespace-model.ts';
 import type { PolicyRow } from '../../server/policy-view.ts';
 import { toHref } from '../routing.ts';

@@ -1,5 +1,5 @@
 import { counted } from '../../../output/named.ts';
-import { STATE_NAMES, STATES, type WorkloadState } from '../../../output/workload-row.ts';
+import { STATE_NAMES, STATES, type WorkloadState } from '../../../model/workload-row.ts';
 import type { StateCounts } from '../../server/namespace-model.ts';
 import { amendRoute, currentRoute } from '../routing.ts';
 import { Badge, capitalize, type Tone } from './elements.tsx';

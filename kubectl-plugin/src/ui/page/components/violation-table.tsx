@@ -4,7 +4,7 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import type { AlarmSign } from '@runtime-enforcer/api/status/violations/violation-rank';
 import type { Branch } from '../../../output/paragraphs.ts';
 import { counted } from '../../../output/named.ts';
-import { ACTION_NAMES, REASON_NAMES } from '../../../output/words.ts';
+import { ACTION_NAMES, REASON_NAMES } from '../../../views/words.ts';
 import type { Paged } from '../../server/paging.ts';
 import type { ViolationGroup } from '../../server/violation-groups.ts';
 import type { Route } from '../../server/route.ts';

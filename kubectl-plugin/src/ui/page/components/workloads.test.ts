@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { WorkloadNote } from '../../../output/workload-notes.ts';
+import type { WorkloadNote } from '../../../model/workload-notes.ts';
 import { describeNote } from './workloads.tsx';
 
 const openUntil = '2026-01-01T12:00:00Z';

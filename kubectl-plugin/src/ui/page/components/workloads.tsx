@@ -2,8 +2,8 @@ import { describeError } from '@runtime-enforcer/api/base/errors';
 import { useState } from 'preact/hooks';
 import { formatRelative } from '../../../base/duration.ts';
 import { counted } from '../../../output/named.ts';
-import { describeReadiness } from '../../../output/readiness.ts';
-import { SCOPE_NAMES } from '../../../output/words.ts';
+import { describeReadiness } from '../../../forecast/readiness-report.ts';
+import { SCOPE_NAMES } from '../../../views/words.ts';
 import type { WorkloadRef } from '../../server/actions.ts';
 import type { Paged } from '../../server/paging.ts';
 import type { TemporaryMonitor, ShownWorkload } from '../../server/namespace-model.ts';
@@ -26,7 +26,7 @@ import { Search, Table } from './lists.tsx';
 import { BULK_LABELS } from './results.tsx';
 import { SelectionBar, type Selector, useSelection } from './selection.tsx';
 import { State } from './states.tsx';
-import { describeShell, explainState } from '../../../output/workload-row.ts';
+import { describeShell, explainState } from '../../../forecast/listed-workload.ts';
 import { clusterNowMs } from '../../../base/cluster-clock.ts';
 
 const STAGE_TONES: Readonly<Record<ShownWorkload['allowList'], Tone>> = {

@@ -1,7 +1,7 @@
 import { pluginPrefix } from '../../../base/programs.ts';
 import { counted } from '../../../output/named.ts';
-import { READINESS_NAMES, READINESS_VALUES } from '../../../output/readiness.ts';
-import { ALLOW_LIST_STAGES } from '../../../output/words.ts';
+import { READINESS_NAMES, READINESS_VALUES } from '../../../forecast/readiness-report.ts';
+import { ALLOW_LIST_STAGES } from '../../../views/words.ts';
 import { CommonPolicy, NodeProblems, SuggestedPolicy } from '../components/policy-status.tsx';
 import { capitalize, Card, Heading, NamespaceLink, Path } from '../components/elements.tsx';
 import { Filters, More } from '../components/lists.tsx';

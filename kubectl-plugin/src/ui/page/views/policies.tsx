@@ -1,7 +1,7 @@
 import { counted } from '../../../output/named.ts';
 import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
-import { SCOPE_NAMES } from '../../../output/words.ts';
-import type { WorkloadRow } from '../../../output/workload-row.ts';
+import { SCOPE_NAMES } from '../../../views/words.ts';
+import type { WorkloadRow } from '../../../model/workload-row.ts';
 import { ActionButton } from '../components/action-button.tsx';
 import {
   ModeSwitch,

@@ -5,7 +5,7 @@ import { policyWith } from '../../testing/rules-example.ts';
 import { readClusterPolicy } from '../cluster-policy.ts';
 import { findClusterLosses, describePodLosses, describePolicyLosses } from './losses.ts';
 import { pathWarnings } from './path-warnings.ts';
-import { comparePolicies } from './policy-difference.ts';
+import { comparePolicies } from '@runtime-enforcer/kubectl-plugin/rules/policy-difference';
 
 const [NOON, NIGHT] = ['2026-01-31T12:00:00Z', '2026-01-31T23:00:00Z'];
 const WEB = { kind: 'Deployment', name: 'web' };

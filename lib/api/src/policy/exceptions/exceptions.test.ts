@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { suggestShellRules } from '../../advice/shell-suggestion.ts';
-import { findLearnedStarts } from '../../learning/shell-starts.ts';
+import { suggestShellRules } from '@runtime-enforcer/kubectl-plugin/advice/shell-suggestion';
+import { findLearnedStarts } from '@runtime-enforcer/kubectl-plugin/evidence/shell-starts';
 import { GRANTED_BY_ANNOTATION } from '../../resources/api-names.ts';
 import { MAX_EXCEPTIONS, policyExceptions } from '../../resources/policy-exception.ts';
 import { parseWith } from '../../schema/validators.ts';

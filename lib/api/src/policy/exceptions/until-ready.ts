@@ -9,7 +9,6 @@ import type { WorkloadReference } from '../../resources/workload.ts';
 import { parseWith } from '../../schema/validators.ts';
 import type { WrittenRules } from '../effective-rules.ts';
 import { exceptionKey, type ExceptionScope, listExceptionKeys } from './exceptions.ts';
-import type { Naming } from './narrow-scope.ts';
 
 /** The `reason` that identifies these exceptions. Stored policies contain this text, so it must never change. */
 export const UNTIL_READY_REASON = 'waits until it is ready for protect mode';
@@ -18,6 +17,12 @@ export function isUntilReady({ mode, until, reason, workload, image }: PolicyExc
   const isNarrow = workload !== undefined || image !== undefined;
   return isNarrow && mode === 'monitor' && until === undefined && reason === UNTIL_READY_REASON;
 }
+
+/**
+ * Whether a workload keeps its name (`lasting`), or its successor gets a new name and has only the same image. A `run`
+ * is a Job or another one-off workload. A `revision` is a Deployment that an operator generates for each version.
+ */
+export type Naming = 'lasting' | 'run' | 'revision';
 
 interface WaitingWorkload {
   readonly namespace: string;

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ContainerCredentials } from '../../credentials/container-credentials.ts';
+import { ContainerCredentials } from '@runtime-enforcer/agent/base/container-credentials';
 import { CREDENTIAL_FORMS } from '../../credentials/credential-forms.ts';
 import { redactArguments } from '../../credentials/redaction.ts';
 import { escapeArgument, unescapeArgument } from '../../paths/executable-path.ts';
@@ -11,7 +11,7 @@ import { reviewEntry } from '../../shell/shell-entry.ts';
 import { toProtectingRules } from '../effective-rules.ts';
 import { decideRecorded, isHiddenByRedaction, type RecordedExec } from '../recorded-exec.ts';
 import { shellAccessOf } from '../shell-access.ts';
-import { describeShellMismatch } from '../shell-mismatch.ts';
+import { describeShellMismatch } from '@runtime-enforcer/kubectl-plugin/explain/shell-mismatch';
 import { suggestCommands } from './command-suggestion.ts';
 import { quoteWord, toShellCommand } from './command-structure.ts';
 

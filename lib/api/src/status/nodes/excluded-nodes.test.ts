@@ -7,8 +7,8 @@ import { NO_STATUS, type WorkloadPolicyStatus } from '../../resources/workload-p
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import { policyWith } from '../../testing/rules-example.ts';
 import { listTransitioning } from './excluded-nodes.ts';
-import { describeAnswer, decideExec } from '../workloads/exec-decision.ts';
-import { policyStatus, type StatusInput } from '../merge-status.ts';
+import { describeAnswer, decideExec } from '@runtime-enforcer/kubectl-plugin/explain/exec-decision';
+import { policyStatus, type StatusInput } from '@runtime-enforcer/controller/status/merging/merge-status';
 import { readStoredStatus } from '../stored-status.ts';
 import { stateOfPod, type PodFacts } from '../workloads/workload-state.ts';
 

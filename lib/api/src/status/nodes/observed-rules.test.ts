@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import { MAX_OBSERVED_EXCEPTIONS, NO_STATUS } from '../../resources/workload-policy-status.ts';
 import { policyWith } from '../../testing/rules-example.ts';
-import { policyStatus } from '../merge-status.ts';
+import { policyStatus } from '@runtime-enforcer/controller/status/merging/merge-status';
 import type { NodeAndState } from './node-status.ts';
 import { stateOfPod } from '../workloads/workload-state.ts';
 

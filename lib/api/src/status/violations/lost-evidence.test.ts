@@ -7,10 +7,14 @@ import {
   type WorkloadPolicyStatus,
 } from '../../resources/workload-policy-status.ts';
 import { policyWith } from '../../testing/rules-example.ts';
-import { describeGap, EvidenceGaps, type EvidenceSubject } from './evidence-gaps.ts';
+import {
+  describeGap,
+  EvidenceGaps,
+  type EvidenceSubject,
+} from '@runtime-enforcer/kubectl-plugin/evidence/evidence-gaps';
 import { addLosses } from './lost-evidence.ts';
 import { MAX_LOST_EVIDENCE_BYTES } from './violation-status.ts';
-import { policyStatus } from '../merge-status.ts';
+import { policyStatus } from '@runtime-enforcer/controller/status/merging/merge-status';
 import { readStoredStatus } from '../stored-status.ts';
 
 type Facts = Partial<Omit<ViolationRecord, 'id'>>;

@@ -2,7 +2,7 @@ import { hash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../../paths/executable-path.ts';
 import { NO_STATUS, type WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
-import { policyStatus } from '../merge-status.ts';
+import { policyStatus } from '@runtime-enforcer/controller/status/merging/merge-status';
 import { readStoredStatus, toStatusObject } from '../stored-status.ts';
 import { advanceCursors, readCursors, type StoredCursors } from './violation-cursors.ts';
 import { isFull } from './violation-status.ts';

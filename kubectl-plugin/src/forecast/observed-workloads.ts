@@ -1,0 +1,184 @@
+// Lists the workloads of a namespace that protect mode can affect, each with its object, pods and violations. Unlike
+// the command `workloads`, it includes finished Jobs, because the next such Job will meet the same policy.
+import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
+import { type ExceptionScope, exceptionsFor } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import type { Naming } from '@runtime-enforcer/api/policy/exceptions/until-ready';
+import { namingOf } from '../evidence/narrow-scope.ts';
+import { repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { isTruncatedName, type PodWorkload } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
+import { labelsOf, type Pod } from '../base/kube-types.ts';
+import { findWorkloadOf } from '../cluster/pod-owners.ts';
+import { containerNames, WORKLOADS } from '../cluster/workloads.ts';
+import { WorkloadOrigins } from '../model/lasting-scope.ts';
+import {
+  type NamespaceWorkloads,
+  ownersIn,
+  parseWorkloadKey,
+  type WorkloadKey,
+  type WorkloadObject,
+} from '../model/workload-pods.ts';
+
+/** The name of a container and its image without a tag. The image is empty if it is not known. */
+export type ContainerImage = readonly [container: string, image: string];
+
+export interface WorkloadTraces {
+  readonly key: WorkloadKey;
+  /** The kind and name of the workload. The name is empty for past Jobs or pods of which only the image is known. */
+  readonly workload: PodWorkload;
+  readonly naming: Naming;
+  readonly object: WorkloadObject | undefined;
+  /** The pods of the workload, including those that have finished. */
+  readonly pods: readonly Pod[];
+  /** Whether a pod spec is known, from the workload's object, one of its Jobs or one of its pods. */
+  readonly hasSpec: boolean;
+  readonly records: readonly ViolationRecord[];
+  /** The containers of the workload with their images. Ephemeral containers in the pod specs are left out. */
+  readonly containers: readonly ContainerImage[];
+}
+
+interface Sources extends NamespaceWorkloads {
+  readonly name: string;
+  readonly productNamespaces?: ReadonlySet<string> | undefined;
+}
+
+/**
+ * Lists the workloads that have an object or a pod, or that one of the violations names, with what is known of each.
+ * Runtime Enforcer's own workloads are left out.
+ */
+export function listTraces(sources: Sources, allRecords: readonly ViolationRecord[]): WorkloadTraces[] {
+  const owners = ownersIn(sources);
+  const keysByPod = new Map<string, WorkloadKey>();
+  for (const pod of sources.pods ?? []) {
+    const { kind, name } = findWorkloadOf(pod, owners);
+    keysByPod.set(pod.metadata.name, `${kind}/${name}`);
+  }
+  const podsOf = Map.groupBy(sources.pods ?? [], ({ metadata }) => keysByPod.get(metadata.name) ?? '');
+  const objects = new Map(sources.workloads.map((each) => [each.key, each]));
+  const keys = new Set([...podsOf.keys(), ...sources.workloads.map(keyOfItsPods)]);
+  const recordsOf = Map.groupBy(allRecords, ({ workloadKind, workloadName, podName }) => {
+    const key = workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
+    // An agent that has not yet read a pod's owners guesses the workload from the pod's name. So if the violation names
+    // an unknown workload, use the workload to which the pod really belongs.
+    return keys.has(key) ? key : (keysByPod.get(podName) ?? key);
+  });
+
+  const origins = new WorkloadOrigins(sources);
+  const jobsOf = Map.groupBy(
+    sources.workloads.filter(({ key }) => key.startsWith('Job/')),
+    keyOfItsPods,
+  );
+  const traces: WorkloadTraces[] = [];
+  for (const key of new Set([...keys, ...recordsOf.keys()])) {
+    const object = objects.get(key);
+    const pods = podsOf.get(key) ?? [];
+    const records = recordsOf.get(key) ?? [];
+    const templated = object === undefined ? (jobsOf.get(key) ?? []) : [object];
+    const specs = [...templated.map(({ template }) => template), ...pods];
+    const labels = labelsOf(specs[0] ?? {});
+    if (isProductPod({ namespace: sources.name, labels }, sources.productNamespaces)) continue;
+    const workload = pods[0] === undefined ? parseWorkloadKey(key) : findWorkloadOf(pods[0], owners);
+    const naming = namingOf(origins.of(workload, records));
+    const hasSpec = specs.length > 0;
+    // The containers normally come from the pod specs. The violations are read too in two cases. The first is that no
+    // pod spec is known. The second is a workload without pods whose name changes, such as a Job. Its exceptions must
+    // name each image, and only the violations show the images of its injected sidecars.
+    const needsRecords = !hasSpec || (pods.length === 0 && naming !== 'lasting');
+    const containers = listContainers(specs, needsRecords ? records : []);
+    traces.push({ key, workload, naming, object, pods, hasSpec, records, containers });
+  }
+  return traces;
+}
+
+/** Builds a stand-in for a workload that no longer exists, but is still named in an exception or in `lostEvidence`. */
+export function toAbsentTraces({ workload, image = '', container = '' }: ExceptionScope): WorkloadTraces {
+  const reference = workload ?? { kind: 'Job', name: '' };
+  return {
+    key: `${reference.kind}/${reference.name}`,
+    workload: reference,
+    naming: namingOf(reference),
+    object: undefined,
+    pods: [],
+    hasSpec: false,
+    records: [],
+    containers: [[container, image]],
+  };
+}
+
+/** Returns the exceptions of `spec` that apply to any container of the workload. */
+export function exceptionsOf(spec: WorkloadPolicySpec, { workload, containers }: WorkloadTraces) {
+  return [
+    ...new Set(
+      containers.flatMap(([container, image]) => exceptionsFor(spec, { container, image, workload })),
+    ),
+  ];
+}
+
+/**
+ * Returns whether a workload seems deleted, because neither its object nor a pod was listed. A custom resource never
+ * counts as deleted, because the plugin does not list such objects. A Job never counts either, because the next Job
+ * continues its work under another name. The same holds for a Deployment that is recognized as one that an operator
+ * generates for each version.
+ */
+export function isDeleted({ workload, naming, object, pods }: WorkloadTraces): boolean {
+  if (object !== undefined || pods.length > 0 || isTruncatedName(workload.name)) return false;
+  return naming === 'lasting' && WORKLOADS.some(({ kind }) => kind === workload.kind);
+}
+
+/** Returns whether a workload has a changing name, as a Job does, and runs every container and image in `wanted`. */
+export function isOfFamily(
+  { naming, containers }: WorkloadTraces,
+  wanted: readonly ContainerImage[],
+): boolean {
+  const has = ([name, image]: ContainerImage): boolean =>
+    containers.some((each) => each[0] === name && each[1] === image);
+  return naming !== 'lasting' && wanted.every(has);
+}
+
+/**
+ * Returns a workload, followed by the workloads that do the same work under other names. For a Job, these are the other
+ * Jobs with the same images. For a Deployment that an operator generates for each version, these are the other versions
+ * with the same images. If only an image is known and no name, both Jobs and such Deployments are returned.
+ */
+export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[]): WorkloadTraces[] {
+  const { workload, naming, object, pods, containers } = traces;
+  if (naming === 'lasting' || containers.some(([, image]) => image === '')) return [traces];
+  // Injected sidecars appear only in pods, so a workload without pods would seem to lack them. Therefore all containers
+  // are compared only if both workloads have pods. Otherwise only the containers of the pod template are compared, if
+  // the workload has one.
+  const written = object === undefined ? containers : listContainers([object.template], []);
+  const isRelative = (each: WorkloadTraces): boolean =>
+    each !== traces &&
+    (each.naming === naming || workload.name === '') &&
+    isOfFamily(each, pods.length > 0 && each.pods.length > 0 ? containers : written);
+  return [traces, ...all.filter(isRelative)];
+}
+
+/** Returns the containers that the workload's pod template lacks, which are the injected sidecars. */
+export function listInjected({ object, containers }: WorkloadTraces): ContainerImage[] {
+  if (object === undefined) return [];
+  const written = containerNames(object.template);
+  return containers.filter(([container]) => !written.includes(container));
+}
+
+function keyOfItsPods({ key, owner }: WorkloadObject): WorkloadKey {
+  const isPartOfOwner = key.startsWith('Job/') || key.startsWith('ReplicaSet/');
+  return isPartOfOwner && owner !== undefined ? owner : key;
+}
+
+function listContainers(specs: readonly Pod[], records: readonly ViolationRecord[]): ContainerImage[] {
+  const named: ContainerImage[] = specs.flatMap(({ spec }) =>
+    imagesOf({ spec: { ...spec, ephemeralContainers: [] } }),
+  );
+  const written = new Set(named.map(([container]) => container));
+  for (const { containerName, image = '' } of records)
+    if (!written.has(containerName)) named.push([containerName, image]);
+  const distinct = new Map<string, ContainerImage>();
+  for (const [container, image] of named) {
+    const repository = repositoryOfRecord({ image }) ?? '';
+    distinct.set(`${container} ${repository}`, [container, repository]);
+  }
+  return distinct.size === 0 ? [['', '']] : [...distinct.values()];
+}

@@ -1,0 +1,250 @@
+import { toError } from '@runtime-enforcer/api/base/errors';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
+import { POLICY_LABEL, CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import {
+  type ContainerEvent,
+  toContainerEvents,
+} from '@runtime-enforcer/api/status/workloads/pod-containers';
+import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { listAllPages } from '@runtime-enforcer/kube/paged-list';
+import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { reportError } from '../base/error-text.ts';
+import type { Event, Pod } from '../base/kube-types.ts';
+import {
+  type AgentFacts,
+  countPodsByPolicy,
+  podProtections,
+  type ProtectionFacts,
+} from './pod-protection.ts';
+import type { AgentMetrics } from '../cluster/agent-metrics.ts';
+import { agentStandings, fetchStandbyMetrics } from '../cluster/agent-standings.ts';
+import { type Components, findComponents, isReady, isTerminating, nodeOf } from '../cluster/components.ts';
+import type { Connection } from '../cluster/connection.ts';
+import {
+  ignoreForbidden,
+  listObjects,
+  PODS,
+  POLICIES,
+  policyOrOutlineOf,
+  specErrorOf,
+  proposalOf,
+  PROPOSALS,
+  statusErrorOf,
+} from '../cluster/objects.ts';
+import { listWorkloads } from './workload-pods.ts';
+import type { WorkloadFacts } from './workload-rows.ts';
+import { readPodOwners } from '../cluster/pod-owners.ts';
+
+export const HIDDEN_EVENTS_WARNING =
+  'warning: you may not list Events, so a pod that the agent cannot enforce may be shown as protected or monitored. To verify the states, ask for permission to list Events';
+
+/**
+ * Reads the pods, policies, agents and Events from which the states of pods follow. `note` receives a message if the
+ * statuses may be out of date or Events cannot be listed. It also receives one for each policy or status that can be
+ * parsed only in part; `unreadable` counts those.
+ */
+export async function fetchProtectionFacts(
+  { client }: Connection,
+  namespace: string | undefined,
+  note: (line: string) => void,
+): Promise<ProtectionFacts & { readonly unreadable: number }> {
+  const [objects, pods, agents, containerEvents] = await Promise.all([
+    listObjects(client, POLICIES, namespace),
+    listObjects(client, PODS, namespace),
+    findAgents(client),
+    findContainerEvents(client, namespace),
+  ]);
+  const policies = parsePolicies(objects);
+  const unreadable = errorsOf([...policies.values()]);
+  if (agents.outage !== undefined) note(`warning: ${agents.outage}`);
+  if (containerEvents === undefined) note(HIDDEN_EVENTS_WARNING);
+  for (const error of unreadable) note(reportError(error).text);
+  const owners = await readPodOwners(client, pods);
+  return { pods, owners, policies, ...agents, containerEvents, unreadable: unreadable.length };
+}
+
+/** Counts the pods that use each policy. Returns undefined if the user may not list pods or policies. */
+export async function fetchPodCounts(
+  client: Connection['client'],
+  namespace: string | undefined,
+): Promise<ReadonlyMap<PolicyKey, number> | undefined> {
+  const [objects, agents] = await Promise.all([
+    listObjects(client, POLICIES, namespace).catch(ignoreForbidden),
+    findAgents(client),
+  ]);
+  if (objects === undefined) return undefined;
+  const policies = parsePolicies(objects);
+  const pods = await listObjects(client, PODS, namespace, boundPodSelector(policies.values())).catch(
+    ignoreForbidden,
+  );
+  return pods && countPodsByPolicy(podProtections({ pods, policies, ...agents }));
+}
+
+/**
+ * Returns a label selector for the pods to which these policies may apply. Returns undefined, which selects all pods,
+ * if one of the policies is known to apply to pods without the policy label. A `binding` that cannot be parsed is
+ * ignored.
+ */
+export function boundPodSelector(policies: Iterable<WorkloadPolicy>): string | undefined {
+  return [...policies].some(isImplicit) ? undefined : POLICY_LABEL;
+}
+
+/** Parses policies into a map by `namespace/name`. An unparsable policy stays in the map, marked as `unreadable`. */
+export function parsePolicies(objects: readonly KubeObject[]): ReadonlyMap<string, WorkloadPolicy> {
+  return new Map(objects.map((object) => [objectKey(object), policyOrOutlineOf(object)]));
+}
+
+/** Lists and parses policies. A policy that can be parsed only in part is included too, marked as `unreadable`. */
+export async function listPolicies(client: ApiClient, namespace: string | undefined, selector?: string) {
+  return (await listObjects(client, POLICIES, namespace, selector)).map(policyOrOutlineOf);
+}
+
+/** Lists the copies of a cluster policy, in one namespace or in all. Undefined if the user may not list them. */
+export async function listCopies(client: ApiClient, name: string, namespace?: string) {
+  return await listPolicies(client, namespace, `${CLUSTER_POLICY_LABEL}=${name}`).catch(ignoreForbidden);
+}
+
+/** Wraps a parser so that it returns its error instead of throwing it. */
+export function orError<Value>(parse: (object: KubeObject) => Value): (object: KubeObject) => Value | Error {
+  return (object) => {
+    try {
+      return parse(object);
+    } catch (error) {
+      return toError(error);
+    }
+  };
+}
+
+export function isParsed<Value>(value: Value | Error): value is Value {
+  return !(value instanceof Error);
+}
+
+/** Collects the errors of those parsed objects whose spec or status could not be read. */
+export function errorsOf(results: readonly (object | Error)[]): readonly Error[] {
+  return results.flatMap((each) =>
+    each instanceof Error ? each : (specErrorOf(each) ?? statusErrorOf(each) ?? []),
+  );
+}
+
+/**
+ * Reads the latest Event that an agent wrote for each container, and the earlier Events about containers that started
+ * unchecked. Returns undefined if Events cannot be listed.
+ */
+export async function findContainerEvents(
+  client: Connection['client'],
+  namespace: string | undefined,
+): Promise<readonly ContainerEvent[] | undefined> {
+  const query = { fieldSelector: `source=${AGENT_COMPONENT}` };
+  const events = await listAllPages(client, { path: collectionPath(EVENTS, namespace), query }).catch(
+    ignoreUnreadable,
+  );
+  return events && toContainerEvents(events.objects as Event[]);
+}
+
+/**
+ * Finds out where agents run, and whether policy statuses are current. All fields are unset if the user may not list
+ * the pods of all namespaces.
+ */
+export async function findAgents(client: Connection['client']): Promise<AgentFacts> {
+  const components = await findComponents(client).catch(ignoreForbidden);
+  return toAgentFacts(components, await fetchStandbyMetrics(client, components?.agent ?? []));
+}
+
+/**
+ * Returns the parts of {@link findAgents} that do not depend on which agent serves a node. It reads no metrics, which
+ * can take seconds during a rollout of the agents.
+ */
+export async function findInstallation(
+  client: Connection['client'],
+): Promise<Pick<AgentFacts, 'outage' | 'productNamespaces'>> {
+  return toAgentFacts(await findComponents(client).catch(ignoreForbidden));
+}
+
+/**
+ * Returns what the product's pods show about the agents. An agent does not count if `metrics` show that it is on
+ * standby. If its role is not known, it counts, and the statuses of the policies decide: the controller lists a node as
+ * not confirmed unless the agent that owns the node works.
+ */
+export function toAgentFacts(
+  components: Components | undefined,
+  metrics: AgentMetrics = new Map(),
+): AgentFacts {
+  const { agent: agents, outage, installedNodes, productNamespaces } = components ?? {};
+  const standings = agentStandings(agents ?? [], metrics);
+  const counts = (pod: Pod): boolean =>
+    isReady(pod) && !isTerminating(pod) && standings.get(pod) !== 'standby';
+  return {
+    agentNodes: agents && new Set(agents.filter(counts).map(nodeOf)),
+    productNamespaces,
+    outage,
+    installedNodes,
+  };
+}
+
+/**
+ * Reads the workloads, pods, policies, proposals and Events of one namespace, or of all if `namespace` is undefined.
+ * `note` receives a message for each object or status that cannot be parsed.
+ */
+export async function fetchWorkloadFacts(
+  client: ApiClient,
+  namespace: string | undefined,
+  note: (line: string) => void,
+) {
+  const byNamespace = <T extends { readonly metadata: { readonly namespace: string } }>(
+    objects: readonly KubeObject[],
+    parse: (object: KubeObject) => T,
+  ) => {
+    const results = objects.map(orError(parse));
+    for (const error of errorsOf(results)) note(reportError(error).text);
+    return Map.groupBy(results.filter(isParsed), ({ metadata }) => metadata.namespace);
+  };
+  // Parse each list as soon as it arrives, while the other requests are still under way.
+  const [policiesIn, proposalsIn, listed, agents, events] = await Promise.all([
+    listObjects(client, POLICIES, namespace).then((objects) => byNamespace(objects, policyOrOutlineOf)),
+    listObjects(client, PROPOSALS, namespace).then(
+      (objects) => byNamespace(objects, proposalOf),
+      ignoreForbidden,
+    ),
+    listWorkloads(client, namespace),
+    findAgents(client),
+    findContainerEvents(client, namespace),
+  ]);
+  const eventsIn = events && Map.groupBy(events, ({ podNamespace }) => podNamespace);
+  return {
+    /** The resources that the user may not list. */
+    forbidden: proposalsIn === undefined ? [...listed.forbidden, PROPOSALS.plural] : listed.forbidden,
+    namespaces: [...new Set([...listed.namespaces, ...policiesIn.keys(), ...(proposalsIn?.keys() ?? [])])]
+      .sort()
+      .map((name): WorkloadFacts => ({
+        ...listed.of(name),
+        ...agents,
+        name,
+        policies: policiesIn.get(name) ?? [],
+        proposals: proposalsIn?.get(name) ?? [],
+        areProposalsHidden: proposalsIn === undefined,
+        containerEvents: eventsIn === undefined ? undefined : (eventsIn.get(name) ?? []),
+      })),
+  };
+}
+
+/**
+ * Lists all policies in a policy's namespace, or only that policy if listing is forbidden. Advice needs the others,
+ * because the shell that started a program may be a violation of another policy.
+ */
+export async function listNeighbours(
+  client: ApiClient,
+  policy: WorkloadPolicy,
+): Promise<readonly WorkloadPolicy[]> {
+  return (await listPolicies(client, policy.metadata.namespace).catch(ignoreForbidden)) ?? [policy];
+}
+
+/** Returns the pods of a namespace by name, or undefined if the user may not list pods. */
+export async function listPodsByName(client: ApiClient, namespace: string) {
+  const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
+  return pods && new Map(pods.map((pod) => [pod.metadata.name, pod]));
+}

@@ -1,0 +1,168 @@
+// Resolves a `TYPE/NAME` from the command line to a workload. It accepts built-in kinds, pods and custom resources.
+import { readController } from '@runtime-enforcer/api/resources/pod-workload';
+import {
+  isSameWorkload,
+  type PodWorkload,
+  type WorkloadReference,
+} from '@runtime-enforcer/api/resources/workload';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { isFinished, type Pod } from '../base/kube-types.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
+import { nodeOf } from '../cluster/components.ts';
+import type { Connection } from '../cluster/connection.ts';
+import { findCustomWorkload } from '../cluster/custom-workloads.ts';
+import { findObject, notFound } from '../cluster/objects.ts';
+import { findWorkloadOf } from '../cluster/pod-owners.ts';
+import {
+  findBuiltInWorkload,
+  isPodType,
+  splitTypeAndName,
+  WORKLOADS,
+  type WorkloadResource,
+} from '../cluster/workloads.ts';
+import {
+  groupByWorkload,
+  listWorkloads,
+  ownersIn,
+  toWorkloadObject,
+  type NamespaceWorkloads,
+} from './workload-pods.ts';
+import { pluginPrefix } from '../base/programs.ts';
+
+/** A pod or a pod template, with its workload. */
+export interface WorkloadPod {
+  readonly pod: Pod;
+  readonly podWorkload: PodWorkload;
+}
+
+/** The cluster and namespace in which the type of a custom resource is looked up. */
+interface WorkloadPlace {
+  readonly client: ApiClient;
+  /** The namespace to look in, or undefined for all namespaces. */
+  readonly namespace: string | undefined;
+}
+
+/**
+ * Parses `TYPE/NAME`, such as `deploy/web`, `pod/debug` or `rollout/checkout`. The workload need not exist.
+ * @param connect connects to the cluster. It is not called for a pod, or for a kind in {@link WORKLOADS}.
+ * @throws UsageError if no pod has an owner of that type, and the API server does not serve it
+ */
+export async function resolveWorkload(
+  operand: string,
+  connect: () => Promise<WorkloadPlace>,
+): Promise<WorkloadReference> {
+  const { type, name } = splitTypeAndName(operand);
+  if (isPodType(type)) return { kind: 'Pod', name };
+  const builtIn = findBuiltInWorkload(type);
+  if (builtIn !== undefined) return { kind: builtIn.kind, name };
+
+  const place = await connect();
+  const listed = await listKinds(place);
+  const kind = listed.find((each) => isTypeOf(type, each));
+  if (kind !== undefined) return { kind, name };
+  const served = await findCustomWorkload(place.client, type);
+  if (served !== undefined) return { kind: withoutGroup(served.kind), name };
+
+  const known = new Set([...WORKLOADS.map((each) => each.kind), 'Pod', ...listed]);
+  const types = Array.from(known, (each) => each.toLowerCase());
+  throw new UsageError(`unknown workload type ${quote(type)}; expected one of ${types.join(', ')}`);
+}
+
+/** Calls {@link resolveWorkload} for the command's namespace, or for all namespaces with `--all-namespaces`. */
+export async function resolveWorkloadOption(
+  { connect }: Pick<CommandContext, 'connect'>,
+  options: CommandOptions,
+  operand: string,
+): Promise<WorkloadReference> {
+  return await resolveWorkload(operand, async () => {
+    const { client, namespace } = await connect();
+    return { client, namespace: options.flag('all-namespaces') ? undefined : namespace };
+  });
+}
+
+/** Returns the unfinished pods that belong to `named`, which can be a workload, a ReplicaSet, a Job or a single pod. */
+export function findNamedPods(listed: NamespaceWorkloads, named: WorkloadReference): readonly WorkloadPod[] {
+  const owners = ownersIn(listed);
+  const found: WorkloadPod[] = [];
+  for (const pod of listed.pods ?? []) {
+    if (isFinished(pod)) continue;
+    const podWorkload = findWorkloadOf(pod, owners);
+    const others = [readController(pod.metadata), { kind: 'Pod', name: pod.metadata.name }];
+    const isNamed = others.some((each) => each?.kind === named.kind && each.name === named.name);
+    if (isNamed || isSameWorkload(named, podWorkload)) found.push({ pod, podWorkload });
+  }
+  return found;
+}
+
+/**
+ * Returns the newest scheduled pod of the workload `TYPE/NAME`. Without one, it returns the pod template or an
+ * unscheduled pod. Throws a PluginError if the workload is not found.
+ */
+export async function findWorkloadPod(connection: Connection, operand: string): Promise<WorkloadPod> {
+  const { client, namespace } = connection;
+  const named = await resolveWorkload(operand, () => Promise.resolve(connection));
+  const pods = findNamedPods((await listWorkloads(client, namespace)).of(namespace), named);
+  const createdAt = ({ pod }: WorkloadPod) => Date.parse(String(pod.metadata.creationTimestamp)) || 0;
+  const newestFirst = pods.toSorted((one, other) => createdAt(other) - createdAt(one));
+  const scheduled = newestFirst.find(({ pod }) => nodeOf(pod) !== '');
+  if (scheduled !== undefined) return scheduled;
+
+  const { type } = splitTypeAndName(operand);
+  const builtIn = findBuiltInWorkload(type);
+  const [unscheduled] = newestFirst;
+  if (builtIn === undefined && unscheduled !== undefined) return unscheduled;
+  const resource = builtIn ?? (await findCustomWorkload(client, type));
+  const found = (resource && (await findTemplate(connection, resource, named))) ?? unscheduled;
+  if (found === undefined) throw workloadNotFound(named, namespace);
+  return found;
+}
+
+export function workloadNotFound({ kind, name }: WorkloadReference, namespace: string): PluginError {
+  const builtIn = WORKLOADS.find((each) => each.kind === kind);
+  if (builtIn !== undefined) return notFound(builtIn, { namespace, name });
+  return new PluginError(
+    `${kind.toLowerCase()} ${quote(name)} not found in namespace ${quote(namespace)}`,
+    `list the workloads with: ${pluginPrefix()} workloads -n ${namespace}`,
+  );
+}
+
+async function findTemplate(
+  { client, namespace }: Connection,
+  resource: WorkloadResource,
+  named: WorkloadReference,
+): Promise<WorkloadPod | undefined> {
+  const object = await findObject(client, resource, { namespace, name: named.name });
+  if (object === undefined) return undefined;
+  const isIntermediate = resource.kind === 'Job' || resource.kind === 'ReplicaSet';
+  const { kind, name } = (isIntermediate ? readController(object.metadata) : undefined) ?? named;
+  return { pod: toWorkloadObject(object, resource).template, podWorkload: { kind, name } };
+}
+
+/**
+ * Lists the kinds of the existing workloads. This includes kinds whose objects the user may not read, because the pods
+ * name their owners.
+ */
+async function listKinds({ client, namespace }: WorkloadPlace): Promise<readonly string[]> {
+  const listed = await listWorkloads(client, namespace);
+  const kinds = new Set<string>();
+  for (const each of listed.namespaces) {
+    for (const key of groupByWorkload(listed.of(each)).keys()) kinds.add(key.slice(0, key.indexOf('/')));
+  }
+  return [...kinds];
+}
+
+/**
+ * Returns whether the resource type that a user typed, such as `rollouts.argoproj.io`, means `kind`, such as `Rollout`.
+ * It accepts the singular and the plural, and ignores letter case and the API group.
+ */
+function isTypeOf(type: string, kind: string): boolean {
+  const singular = kind.toLowerCase();
+  const names = [singular, `${singular}s`, `${singular}es`, singular.replace(/y$/, 'ies')];
+  return names.includes(withoutGroup(type).toLowerCase());
+}
+
+function withoutGroup(type: string): string {
+  return type.replace(/\..*/s, '');
+}
