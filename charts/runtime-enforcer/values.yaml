@@ -147,6 +147,10 @@ agent:
     # pod. Without that file, containers can start unchecked after a reboot or a restart of the runtime. With
     # false, the pod does not mount the node's /opt, and an existing file is removed.
     installOnHost: true
+    # Replaces the requests and limits of the gate's container, for example to satisfy a LimitRange. By
+    # default, the gate requests 1m and 4Mi, with limits of 500m and 32Mi. If the agent's requests equal its
+    # limits, both are 100m and 32Mi.
+    resources: {}
   # The error that a process gets when its exec is denied. Node.js throws EPERM as an exception, so one denied
   # exec can crash a server. It passes EACCES to the callback instead, so choose EACCES if you run such
   # servers. One of `EPERM`, `EACCES`.
@@ -668,7 +672,8 @@ flowControl:
 # values other than description, they also apply to the agent and the controller, which otherwise have the
 # class system-cluster-critical.
 priorityClass:
-  # Create and use the PriorityClass.
+  # Create the PriorityClass. To give the agent and the controller a class that the cluster already has, set
+  # this to false, and set name to that class.
   enabled: true
   # Name of the PriorityClass.
   name: runtime-enforcer-priorityclass

@@ -9,8 +9,13 @@ values that the first release does not have. */}}
 {{- $layered := dict "logLevel" "info" -}}
 {{- /* The kubelet evicts no pod of a critical class. A user who has changed the chart's own class gets that class. */}}
 {{- $defaultClass := dict "enabled" true "name" "runtime-enforcer-priorityclass" "value" 1000000 "globalDefault" false -}}
-{{- if and (has (index . 1) (list "agent" "controller")) (eq (toJson (omit ($all.priorityClass | default dict) "description")) (toJson $defaultClass)) }}
+{{- $class := omit ($all.priorityClass | default dict) "description" -}}
+{{- if not (has (index . 1) (list "agent" "controller")) }}
+{{- else if eq (toJson $class) (toJson $defaultClass) }}
 {{- $_ := set $layered "priorityClassName" "system-cluster-critical" }}
+{{- else if and $class.name (ne $class.name $defaultClass.name) }}
+{{- /* If the chart does not create this class, the cluster already has it. */}}
+{{- $_ := set $layered "priorityClassName" $class.name }}
 {{- end }}
 {{- range $layer := compact (list (include "runtime-enforcer.global" (index . 0) | fromJson) $top $all.common $own) }}
 {{- range $key, $value := $layer }}

@@ -115,7 +115,7 @@ function describeRefusal(reason: string, daemonSet: Workload, facts: ClusterFact
   if (!LIMIT_FAILURE.test(reason))
     return { message: problem, repair: `${kubectlPrefix()} describe daemonset ${targetOf(daemonSet)}` };
   return {
-    message: `${problem} Change the namespace's LimitRange or ResourceQuota, or the chart's value agent.resources. To see the limits:`,
+    message: `${problem} Change the namespace's LimitRange or ResourceQuota, or the chart's values agent.resources and agent.gate.resources, which are for the pod's two containers. To see the limits:`,
     repair: `${kubectlPrefix()} describe limitrange,resourcequota -n ${daemonSet.metadata.namespace ?? ''}`,
   };
 }

@@ -121,6 +121,13 @@ it.each([
   );
 });
 
+it("names the values for both containers of the agent's pod if a LimitRange refuses it", async () => {
+  const refusal = withRefusal('minimum memory usage per Container is 64Mi, but request is 4Mi', 0);
+  expect(await findings(refusal)).toMatchObject([
+    { message: containing('agent.resources and agent.gate.resources'), repair: LIMITS },
+  ]);
+});
+
 it('names the nodes that a quota leaves without an agent', async () => {
   const refusal = withRefusal('exceeded quota', 1);
   expect(await findings({ ...refusal, nodes: known([node('n1'), node('n2')]) })).toMatchObject([

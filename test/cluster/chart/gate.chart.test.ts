@@ -66,3 +66,11 @@ it("the gate keeps the pod's class Guaranteed", async () => {
   expect(resources['requests']).toEqual(resources['limits']);
   expect((await renderAgent()).gate.resources['requests']).toEqual({ cpu: '1m', memory: '4Mi' });
 });
+
+it("agent.gate.resources replaces the gate's resources as a whole, and leaves the agent's alone", async () => {
+  const resources = { requests: { cpu: '10m', memory: '64Mi' } };
+  const { agent, gate } = await renderAgent({ agent: { gate: { resources } } });
+  // The default limit of 32Mi must not remain, because it is below the request.
+  expect(gate.resources).toEqual(resources);
+  expect(agent.resources).toEqual((await renderAgent()).agent.resources);
+});

@@ -131,6 +131,14 @@ export const VALUE_CASES: readonly ValueCase[] = [
     argsOf('agent', 'gate-on-host'),
     [],
   ],
+  [
+    'agent.gate.resources',
+    { agent: { gate: { resources: { limits: { memory: '64Mi' } } } } },
+    podOf('agent', 'containers'),
+    expect.arrayContaining([
+      expect.objectContaining({ name: 'gate', resources: { limits: { memory: '64Mi' } } }),
+    ]),
+  ],
   ['agent.nriFailopen', { agent: { nriFailopen: true } }, environmentOf('agent', 'NRI_FAILOPEN'), 'true'],
   [
     'agent.stateDir',

@@ -1,6 +1,6 @@
-{{/* The resources of the gate's container. Argument: the agent's values. The CPU limit is generous, because the runtime
-drops a plugin that answers late. If the agent's requests equal its limits, so do the gate's, or the pod would lose the
-class Guaranteed. */}}
+{{/* The resources of the gate's container. Argument: the agent's values. The default CPU limit is generous, because the
+runtime drops a plugin that answers late. If the agent's requests equal its limits, so do the gate's, or the pod would
+lose the class Guaranteed. */}}
 {{- define "runtime-enforcer.gateResources" -}}
 {{- $limits := dict "cpu" "100m" "memory" "32Mi" -}}
 {{- $agent := .resources | default dict -}}
@@ -9,7 +9,9 @@ class Guaranteed. */}}
 {{- $request := get ($agent.requests | default dict) $name }}
 {{- if and $request (ne (toString $request) (toString (get ($agent.limits | default dict) $name))) }}{{ $isGuaranteed = false }}{{ end }}
 {{- end }}
-{{- if $isGuaranteed }}
+{{- if (.gate).resources }}
+{{- toYaml .gate.resources }}
+{{- else if $isGuaranteed }}
 {{- toYaml (dict "limits" $limits "requests" $limits) }}
 {{- else }}
 {{- toYaml (dict "limits" (set $limits "cpu" "500m") "requests" (dict "cpu" "1m" "memory" "4Mi")) }}
