@@ -1,7 +1,8 @@
 import type { ApiError } from '@runtime-enforcer/kube/api-error';
 import { EXIT_ERROR, EXIT_USAGE, type ExitCode } from './exit-code.ts';
-import { escapeLine, type Line, toCommandLine, toPlainText } from './line.ts';
-import { PluginError, UsageError } from './plugin-error.ts';
+import { escapeLine, type Line, type Message, toCommandLine, toPlainText } from './line.ts';
+import { CommandLineError, PluginError, UsageError } from './plugin-error.ts';
+import { isProse, mapWords, type Prose, prose, splitLines } from './prose.ts';
 import { kubectlPrefix, pluginPrefix } from './programs.ts';
 
 /** The message and exit code with which the plugin reports an error. The message never contains a stack trace. */
@@ -18,8 +19,8 @@ export interface ErrorReport {
 interface ErrorText {
   /** The beginning of the message. It is empty if `problem` begins with "Error from server". */
   readonly label: 'error: ' | '';
-  readonly problem: string;
-  readonly remedy: string | undefined;
+  readonly problem: Prose;
+  readonly remedy: Prose | Message | undefined;
 }
 
 const MAX_CHARACTERS = 4_000;
@@ -40,25 +41,26 @@ const RBAC_DENIAL = /cannot (\w+) resource "(\w+)" in API group "runtimeenforcer
  */
 export function reportError(error: unknown): ErrorReport {
   const { label, problem, remedy } = errorText(error);
-  const prose = toLines(remedy === undefined ? label + problem : `${label}${problem}\n${remedy}`);
+  const advice: Message | undefined = isProse(remedy) ? { text: remedy } : remedy;
+  const sentences = toLines(advice ? prose`${label}${problem}\n${advice.text}` : prose`${label}${problem}`);
   const [summary = ''] = toLines(problem);
-  const commands = error instanceof PluginError ? error.commands : [];
-  const lines = [...prose, ...commands.map(toCommandLine)].map(escapeLine);
+  const commands = [...(advice?.commands ?? []), ...(error instanceof PluginError ? error.commands : [])];
+  const lines = [...sentences, ...commands.map(toCommandLine)].map(escapeLine);
   return {
     lines,
     text: lines.map(toPlainText).join('\n'),
     summary: toPlainText(escapeLine(summary)),
-    exitCode: error instanceof UsageError ? EXIT_USAGE : EXIT_ERROR,
+    exitCode: error instanceof UsageError || error instanceof CommandLineError ? EXIT_USAGE : EXIT_ERROR,
   };
 }
 
-function toLines(text: string): string[] {
-  return text.slice(0, MAX_CHARACTERS).split('\n');
+function toLines(text: Prose): Prose[] {
+  return splitLines(mapWords(text, (words) => words.slice(0, MAX_CHARACTERS)));
 }
 
 function errorText(error: unknown): ErrorText {
-  if (error instanceof UsageError || error instanceof PluginError)
-    return withRemedy(error.message, error.remedy);
+  if (error instanceof PluginError) return withRemedy(error.problem, error.remedy);
+  if (error instanceof UsageError) return withRemedy(error.message, error.remedy);
   if (!(error instanceof Error)) return withRemedy(String(error));
   if (isApiError(error)) return apiErrorText(error);
   return error.name === 'ConnectionError' ? connectionText(error) : withRemedy(error.message);
@@ -133,7 +135,7 @@ function findUserRole(verb: string, resource: string): string {
 }
 
 /** Formats an error of the API server as kubectl does, followed by a remedy if there is one. */
-function serverError(reason: string, serverMessage: string, remedy?: string): ErrorText {
+function serverError(reason: string, serverMessage: string, remedy?: Prose): ErrorText {
   return { label: '', problem: `Error from server (${reason}): ${serverMessage}`, remedy };
 }
 
@@ -180,6 +182,6 @@ function causesOf(error: Error): readonly Error[] {
   return causes;
 }
 
-function withRemedy(problem: string, remedy?: string): ErrorText {
+function withRemedy(problem: Prose, remedy?: Prose | Message): ErrorText {
   return { label: 'error: ', problem, remedy };
 }

@@ -1,9 +1,11 @@
 // This file defines the lines that commands print for people. These lines are not wrapped for a pipe, whereas `Screen`
 // wraps them for a terminal.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { Command } from './command.ts';
+import { formatProse, isProse, mapWords, partsOf, type Prose, prose } from './prose.ts';
 
-/** One line of output. A plain string is prose, which may be wrapped on a terminal. */
-export type Line = string | Verbatim | Sentence;
+/** One piece of output. Prose may be wrapped on a terminal. */
+export type Line = Prose | Verbatim | Message;
 
 /**
  * One line that must reach the user unchanged: a command to paste, a line of a file or of a diff, or a user's own text.
@@ -11,13 +13,16 @@ export type Line = string | Verbatim | Sentence;
  * it into a sentence, which could be wrapped.
  */
 export interface Verbatim {
-  readonly verbatim: string;
+  readonly verbatim: Prose;
 }
 
-export interface Sentence {
+/** A sentence, and the commands that it introduces. */
+export interface Message {
   /** A prefix such as `Name:`, including its padding. On a terminal, wrapped text is indented to the label's end. */
   readonly label?: string;
-  readonly text: string;
+  readonly text: Prose;
+  /** Each of these commands is printed below the text, on a line of its own, also in a pipe. */
+  readonly commands?: readonly Command[] | undefined;
   /** A command that follows the text. On a terminal, it is printed on a line of its own. */
   readonly command?: string | undefined;
   /**
@@ -27,9 +32,11 @@ export interface Sentence {
   readonly onPage?: string | undefined;
 }
 
+export type Sentence = Message;
+
 /** Returns a command as an indented line of its own, to print below the sentence that introduces it. */
-export function toCommandLine(command: string): Verbatim {
-  return { verbatim: `  ${command}` };
+export function toCommandLine(command: Prose): Verbatim {
+  return { verbatim: prose`  ${command}` };
 }
 
 /** Splits a file or a table into lines that are never wrapped, so that they keep their layout on every terminal. */
@@ -40,25 +47,36 @@ export function toVerbatimLines(text: string): Verbatim[] {
     .map((verbatim) => ({ verbatim }));
 }
 
-/** Returns the line as one unwrapped string, which is how it is written to a pipe. */
+/** Returns the line without wrapping it, which is how it is written to a pipe. */
 export function toPlainText(line: Line): string {
-  if (typeof line === 'string') return line;
-  if ('verbatim' in line) return line.verbatim;
-  const { label = '', text, command } = line;
-  return command === undefined ? `${label}${text}` : `${label}${text} ${command}`;
+  if (isProse(line)) {
+    // Callers escape the words of a line, but a command can be escaped only after it has been quoted.
+    const parts = partsOf(line);
+    return parts
+      .map((part) => (typeof part === 'string' ? part : escapeUnprintable(formatProse(part))))
+      .join('');
+  }
+  if ('verbatim' in line) return toPlainText(line.verbatim);
+  const { label = '', text, command, commands = [] } = line;
+  const below = commands.map((each) => `\n${' '.repeat(label.length)}  ${toPlainText(each)}`);
+  return `${label}${toPlainText(text)}${command === undefined ? '' : ` ${command}`}${below.join('')}`;
+}
+
+export function escapeProse(text: Prose): Prose {
+  return mapWords(text, escapeUnprintable);
 }
 
 /** Escapes the unprintable characters in a line. The label is left alone, because it may contain colour codes. */
 export function escapeLine(line: Line): Line {
-  if (typeof line === 'string') return escapeUnprintable(line);
-  if ('verbatim' in line) return { verbatim: escapeUnprintable(line.verbatim) };
-  const escaped = { ...line, text: escapeUnprintable(line.text) };
+  if (isProse(line)) return escapeProse(line);
+  if ('verbatim' in line) return { verbatim: escapeProse(line.verbatim) };
+  const escaped = { ...line, text: escapeProse(line.text) };
   return line.command === undefined ? escaped : { ...escaped, command: escapeUnprintable(line.command) };
 }
 
 /** Moves the line two columns to the right. */
 export function indentLine(line: Line): Line {
-  if (typeof line === 'string') return `  ${line}`;
-  if ('verbatim' in line) return { verbatim: `  ${line.verbatim}` };
+  if (isProse(line)) return prose`  ${line}`;
+  if ('verbatim' in line) return { verbatim: prose`  ${line.verbatim}` };
   return { ...line, label: `  ${line.label ?? ''}` };
 }

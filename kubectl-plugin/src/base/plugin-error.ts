@@ -1,31 +1,39 @@
 import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
+import type { Message } from './line.ts';
+import { formatProse, type Prose } from './prose.ts';
 
 export { UsageError } from '@runtime-enforcer/api/base/errors';
 
 /** An error that the user can act on. The message names the affected object. */
 export class PluginError extends Error {
+  /** The message, with the commands that it contains as values. */
+  readonly problem: Prose;
   /** What the user should do about the error. Not every error has such advice. */
-  readonly remedy: string | undefined;
+  readonly remedy: Prose | Message | undefined;
   /** Commands that are printed after the remedy, each on a line of its own and never wrapped. */
   readonly commands: readonly string[];
   /** The remedy that the browser page shows instead, because `remedy` names an option of the command line. */
   readonly remedyOnPage: string | undefined;
 
   constructor(
-    message: string,
-    remedy?: string,
+    problem: Prose,
+    remedy?: Prose | Message,
     options?: ErrorOptions & {
       readonly commands?: readonly string[];
       readonly remedyOnPage?: string | undefined;
     },
   ) {
-    super(message, options);
+    super(formatProse(problem), options);
     this.name = 'PluginError';
+    this.problem = problem;
     this.remedy = remedy;
     this.commands = options?.commands ?? [];
     this.remedyOnPage = options?.remedyOnPage;
   }
 }
+
+/** A mistake in the command line. It has the exit code of a UsageError, but its remedy can contain commands. */
+export class CommandLineError extends PluginError {}
 
 /** Returns the value of a successful parse. Otherwise it joins all errors into one text, and throws `toError(text)`. */
 export function validValue<T>(parsed: Parsed<T>, toError: (problems: string) => Error): T {

@@ -7,14 +7,7 @@
 // exported files. The options are not inserted by searching the output for commands, because a tenant's text can look
 // like a command.
 
-/** The options that select the user's cluster, for each program. They are already quoted for the shell. */
-export interface ClusterOptions {
-  /** The options for kubectl and for this plugin. */
-  readonly kubectl: readonly string[];
-  /** The options for `kubectl config` commands, which list or repair the entries of a kubeconfig. */
-  readonly config: readonly string[];
-  readonly helm: readonly string[];
-}
+import type { ClusterOptions } from './command.ts';
 
 const PLUGIN_NAME = 'kubectl runtime-enforcer';
 

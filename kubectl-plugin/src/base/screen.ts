@@ -6,7 +6,9 @@
 import { stripVTControlCharacters } from 'node:util';
 import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import type { Line } from './line.ts';
+import { Command } from './command.ts';
+import { type Line, toPlainText } from './line.ts';
+import { isProse, joinProse, type Part, partsOf, type Prose, splitLines } from './prose.ts';
 
 /** Matches the start of a suggested kubectl or helm command, but not prose such as "kubectl exec may start it". */
 const COMMAND =
@@ -81,12 +83,37 @@ export class Screen {
    * a word, a quotation, a recognized command, or a text that `keepWhole` has remembered.
    */
   layOut(line: Line, width: number): string[] {
-    if (typeof line === 'string')
-      return line.split('\n').flatMap((each) => this.#layOutProse('', each, width));
-    if ('verbatim' in line) return [line.verbatim];
-    const { label = '', text, command } = line;
-    const lines = this.#layOutProse(label, text, width);
-    return command === undefined ? lines : [...lines, `${marginOf(label + indentOf(text))}  ${command}`];
+    if (isProse(line)) return splitLines(line).flatMap((each) => this.#layOutParts('', each, width));
+    if ('verbatim' in line) return [toPlainText(line)];
+    const { label = '', text, command, commands = [] } = line;
+    const lines = this.#layOutParts(label, text, width);
+    if (command !== undefined) lines.push(`${marginOf(label + indentOf(toPlainText(text)))}  ${command}`);
+    return [...lines, ...commands.map((each) => `${marginOf(label)}  ${toPlainText(each)}`)];
+  }
+
+  /** Wraps one line of prose. A command that ends the text, or a clause before a semicolon, gets a line of its own. */
+  #layOutParts(label: string, text: Prose, width: number): string[] {
+    if (typeof text === 'string') return this.#layOutProse(label, text, width);
+    const parts = partsOf(text);
+    const at = parts.findIndex((part, index) => part instanceof Command && endsClause(parts[index + 1]));
+    const [command, next, ...rest] = at === -1 ? [] : parts.slice(at);
+    if (command === undefined) return this.#wrapParts(label, parts, width);
+    const before = parts.slice(0, at);
+    const lead = before.map(toPlainText).join('');
+    const margin = marginOf(label + indentOf(lead));
+    const lines =
+      lead.trim() === ''
+        ? [label + lead + toPlainText(command)]
+        : [...this.#wrapParts(label, before, width), `${margin}  ${toPlainText(command)}`];
+    if (typeof next !== 'string') return lines;
+    return [...lines, ...this.#layOutParts(margin, joinProse([next.slice(2), ...rest], ''), width)];
+  }
+
+  #wrapParts(label: string, parts: readonly Part[], width: number): string[] {
+    const text = parts.map(toPlainText).join('');
+    const masked = parts.map((part) => (typeof part === 'string' ? part : hide(toPlainText(part)))).join('');
+    const indent = indentOf(text);
+    return wrap(label + indent, text.slice(indent.length), this.#toShape(masked.slice(indent.length)), width);
   }
 
   /** Returns how many terminal rows the lines take, including the rows into which the terminal folds a long command. */
@@ -136,9 +163,17 @@ export class Screen {
       for (let at = text.indexOf(whole); at !== -1; at = text.indexOf(whole, at + 1))
         shape = shape.slice(0, at) + UNQUOTED.repeat(whole.length) + shape.slice(at + whole.length);
     }
-    const hide = (part: string): string => QUOTED.repeat(part.length);
     return shape.replace(LISTED_TEXTS, hide).replace(QUOTATION, hide);
   }
+}
+
+function hide(text: string): string {
+  return QUOTED.repeat(text.length);
+}
+
+/** Returns whether the part that follows a command shows that the command ends its clause. */
+function endsClause(next: Part | undefined): boolean {
+  return next === undefined || (typeof next === 'string' && next.startsWith('; '));
 }
 
 function findUserTexts(value: string, field: string): readonly string[] {

@@ -1,11 +1,12 @@
 // This file gives commands their input and output. Results go to stdout; notes, warnings and prompts go to stderr.
 import { isatty } from 'node:tty';
 import colors from 'picocolors';
-import { type Line, type Sentence, toPlainText } from './line.ts';
+import { type Line, type Message, toPlainText } from './line.ts';
+import { type Prose, prose } from './prose.ts';
 import { Screen, type Widths } from './screen.ts';
 
-export interface Warning extends Pick<Sentence, 'onPage'> {
-  readonly warning: string;
+export interface Warning extends Pick<Message, 'commands' | 'onPage'> {
+  readonly warning: Prose;
   /** A suggested command to print after the warning. On a terminal, it gets a line of its own. */
   readonly command?: string | undefined;
   /** Further lines to print below the warning. They must include their own indentation. */
@@ -112,8 +113,9 @@ export function writeNote(terminal: Pick<Terminal, 'note' | 'warn'>, note: Note)
   if (!isWarning(note)) terminal.note(note);
   else if (terminal.warn !== undefined) terminal.warn(note);
   else {
-    const { warning, command, details = [] } = note;
-    for (const line of [{ text: `warning: ${warning}`, command }, ...details]) terminal.note(line);
+    const { warning, command, commands, details = [] } = note;
+    for (const line of [{ text: prose`warning: ${warning}`, command, commands }, ...details])
+      terminal.note(line);
   }
 }
 

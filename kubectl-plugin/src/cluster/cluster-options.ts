@@ -1,7 +1,7 @@
 // The plugin suggests kubectl and helm commands in its output. This file decides which of the user's connection
 // options, such as `--context`, those commands repeat so that they reach the same cluster.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import type { ClusterOptions } from '../base/programs.ts';
+import type { ClusterOptions } from '../base/command.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { KubeFlags } from './kube-flags.ts';
 

@@ -6,6 +6,7 @@ import {
   clusterWorkloadPolicyObject,
   parseClusterWorkloadPolicy,
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { toPlainText } from '../base/line.ts';
 import { toComparableText } from '../cluster/exported-policy.ts';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { formatDocumentError, parseResources } from '@runtime-enforcer/api/resources/policy-document';
@@ -179,7 +180,7 @@ function findFileDifferences(stored: readonly KubeObject[], given: readonly Kube
       escapeUnprintable(line),
     );
     if (from === undefined) return [{ policy, difference: 'only in the files', lines: temporary }];
-    const lines = [...diffLines(specText(from), specText(to)).map(({ verbatim }) => verbatim), ...temporary];
+    const lines = [...diffLines(specText(from), specText(to)).map(toPlainText), ...temporary];
     return lines.length === 0 ? [] : [{ policy, difference: 'differs', lines }];
   });
 }

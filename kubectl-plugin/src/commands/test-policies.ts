@@ -164,7 +164,7 @@ function notRun(error: unknown): PolicyTestCase {
   if (!(error instanceof PluginError)) throw error;
   const { message, remedy } = error;
   const lines = message.split('\n');
-  if (remedy !== undefined) lines.push(remedy);
+  if (remedy !== undefined) lines.push(toPlainText(remedy));
   return { title: 'the test can be run', failure: lines.join('; ') };
 }
 

@@ -3,6 +3,7 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { toPlainText } from '../base/line.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { listExecutables } from '../image/executables.ts';
 import { resolvePath } from '../image/file-tree.ts';
@@ -128,5 +129,5 @@ function describeSources({ sources, mount, change }: Start): string {
 /** Formats a PluginError and its remedy as one line. Rethrows any other error. */
 export function describeFailure(error: unknown): string {
   if (!(error instanceof PluginError)) throw error;
-  return error.remedy === undefined ? error.message : `${error.message}; ${error.remedy}`;
+  return error.remedy === undefined ? error.message : `${error.message}; ${toPlainText(error.remedy)}`;
 }

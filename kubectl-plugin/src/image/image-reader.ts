@@ -1,6 +1,7 @@
 // Finds an image in archives, local engines or registries, and turns its layers into a file tree. Base layers that
 // images share are read once.
 import { join } from 'node:path/posix';
+import { toPlainText } from '../base/line.ts';
 import { memoize } from '../base/memoize.ts';
 import { toError } from '@runtime-enforcer/api/base/errors';
 import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
@@ -135,7 +136,7 @@ async function withName<Result>(name: string, reading: Promise<Result>): Promise
     const remedy = cause instanceof PluginError ? cause.remedy : undefined;
     throw new PluginError(
       escapeUnprintable(`image ${name}: ${toError(cause).message}`),
-      remedy && escapeUnprintable(remedy),
+      remedy && escapeUnprintable(toPlainText(remedy)),
       { cause },
     );
   }

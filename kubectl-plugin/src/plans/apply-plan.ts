@@ -2,7 +2,7 @@
 // that reads `--dry-run`, `--yes` and `--timeout`.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { escapeLine, type Line, toPlainText } from '../base/line.ts';
+import { escapeLine, escapeProse, type Line, toPlainText } from '../base/line.ts';
 import { parseDuration } from '../base/duration.ts';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
@@ -227,7 +227,7 @@ function escapeNote(given: Note): Note {
   const { warning, command, details = [] } = given;
   return {
     ...given,
-    warning: escapeUnprintable(warning),
+    warning: escapeProse(warning),
     command: command && escapeUnprintable(command),
     details: details.map(escapeLine),
   };

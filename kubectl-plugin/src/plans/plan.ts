@@ -4,6 +4,7 @@ import { toError } from '@runtime-enforcer/api/base/errors';
 import { type Line, type Sentence, toPlainText } from '../base/line.ts';
 import type { ExitCode } from '../base/exit-code.ts';
 import type { PluginError } from '../base/plugin-error.ts';
+import { isProse, type Prose } from '../base/prose.ts';
 import type { Attempt } from '../base/poll.ts';
 import type { Note, Terminal, Warning } from '../base/terminal.ts';
 
@@ -144,9 +145,9 @@ export function tryingAll(writes: readonly Write[]): PlanStep[] {
   return [...attempts, { findFailure: () => (errors.length > 0 ? toError(errors[0]) : undefined) }];
 }
 
-export function toWarnings(texts: Iterable<string | Sentence>): Warning[] {
+export function toWarnings(texts: Iterable<Prose | Sentence>): Warning[] {
   const distinct = new Map(Array.from(texts, (each) => [toPlainText(each), each]));
   return Array.from(distinct.values(), (each) =>
-    typeof each === 'string' ? { warning: each } : { warning: each.text, command: each.command },
+    isProse(each) ? { warning: each } : { warning: each.text, command: each.command },
   );
 }
