@@ -3,6 +3,7 @@
 import { Command, CommanderError, Option } from 'commander';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { ClusterReader } from '../cluster/cluster-reader.ts';
 import { KUBE_FLAGS, type KubeFlags } from '../cluster/kube-flags.ts';
 import { type CommandContext, createCommandOptions } from '../cluster/command-context.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
@@ -111,7 +112,8 @@ function withUserTexts(
         screen.keepWhole(response);
         return response;
       };
-      return { ...connection, client: { ...connection.client, request } };
+      const client = { ...connection.client, request };
+      return { ...connection, client, reader: new ClusterReader(client) };
     },
   };
 }

@@ -16,6 +16,7 @@ import {
   createCredentialProgram,
   createCredentialProgramUser,
 } from './credential-program.ts';
+import { ClusterReader } from './cluster-reader.ts';
 import type { KubeFlags } from './kube-flags.ts';
 import { type Impersonation, readKubeconfig } from './kubeconfig.ts';
 import { proxyFromEnvironment } from '@runtime-enforcer/api/platform/proxy-environment';
@@ -38,6 +39,8 @@ const printedWarnings = new Set<string>();
 /** An API server, and the namespace that commands work in. */
 export interface Connection {
   readonly client: ApiClient;
+  /** Reads through `client`, and remembers the answers. Code that waits or reads after a write must not use it. */
+  readonly reader: ClusterReader;
   readonly namespace: string;
   /** The name of the kubeconfig context, if one is used. */
   readonly contextName?: string | undefined;
@@ -83,6 +86,7 @@ export function connect(options: ConnectionOptions): Connection {
   const client = withRequestOptions(createApiClient(pool, warnOnce, observeServerTime), options, credentials);
   return {
     client,
+    reader: new ClusterReader(client),
     namespace: target?.namespace ?? flags.namespace ?? ownNamespace(),
     contextName: target?.contextName,
     close: async () => await pool.close(),

@@ -14,6 +14,7 @@ import { type Terminal, type Warning, writeNote } from '../base/terminal.ts';
 import { findApplier, isAppliedByTerraform, isOfHelm3 } from './applied-fields.ts';
 import type { Connection } from './connection.ts';
 import { findBuiltInWorkload, templatePolicy } from './workloads.ts';
+import { ClusterReader } from './cluster-reader.ts';
 
 /**
  * The tools that apply objects from a repository, with the labels, annotations and field manager that identify each.
@@ -53,7 +54,7 @@ const POLICY_KINDS: ReadonlySet<string | undefined> = new Set([
  * reads the object before changing it.
  */
 export function withGitWarnings(
-  connection: Connection,
+  connection: Omit<Connection, 'reader'>,
   terminal: Terminal,
   showsChange: boolean,
 ): Connection {
@@ -90,7 +91,8 @@ export function withGitWarnings(
     writeNote(terminal, await describeWrite(before, response, after));
     return response;
   };
-  return { ...connection, client: { ...client, request } };
+  const warning = { ...client, request };
+  return { ...connection, client: warning, reader: new ClusterReader(warning) };
 }
 
 /**

@@ -52,7 +52,6 @@ import { labelsOf, type Node, type Pod, recordOf, type Stored } from '../base/ku
 import { PluginError } from '../base/plugin-error.ts';
 import { inNamespace, named } from '../output/named.ts';
 import { toHandoverCommand, withFieldsOfApplier } from './applied-fields.ts';
-import type { Connection } from './connection.ts';
 import { toClusterPolicyOutline, toPolicyOutline } from '@runtime-enforcer/api/resources/policy-outline';
 import { kubectlPrefix } from '../base/programs.ts';
 
@@ -97,6 +96,12 @@ export function typeName({ singular, group }: NamedResource): string {
 export interface ObjectRef {
   readonly namespace: string;
   readonly name: string;
+}
+
+/** A client, and the namespace in which it looks for objects. A `Connection` is one. */
+interface Place {
+  readonly client: ApiClient;
+  readonly namespace: string;
 }
 
 /** Identifies an object. The namespace is absent for a cluster-scoped object. */
@@ -180,7 +185,7 @@ export interface ObjectHandle<T extends KubeObject = Stored> extends ObjectRef {
 
 /** Creates a handle for an object without sending a request. For a cluster policy, the namespace is ignored. */
 export function objectAt<T extends KubeObject = Stored>(
-  { client, namespace }: Pick<Connection, 'client' | 'namespace'>,
+  { client, namespace }: Place,
   resource: KindResource<T>,
   name: string,
 ): ObjectHandle<T> {
@@ -363,11 +368,11 @@ export function withReadStatus<T extends object>(parsed: T): T {
   return parsed;
 }
 
-export async function getPolicy({ client, namespace }: Connection, name: string): Promise<WorkloadPolicy> {
+export async function getPolicy({ client, namespace }: Place, name: string): Promise<WorkloadPolicy> {
   return policyOf(await getObject(client, POLICIES, { namespace, name }));
 }
 
-export async function getProposal(connection: Connection, name: string): Promise<WorkloadPolicyProposal> {
+export async function getProposal(connection: Place, name: string): Promise<WorkloadPolicyProposal> {
   const { client, namespace } = connection;
   return proposalOf(await getObject(client, PROPOSALS, { namespace, name }));
 }

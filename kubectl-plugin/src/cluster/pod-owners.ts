@@ -21,7 +21,7 @@ const MAX_SINGLE_READS = 8;
  * The ReplicaSets and Jobs that own some pods, keyed by {@link toOwnerKey}. They lead from a pod to its workload, such
  * as a Deployment or a CronJob.
  */
-export type PodOwners = ReadonlyMap<string, ReadOwner>;
+export type PodOwners = Pick<ReadonlyMap<string, ReadOwner>, 'get'>;
 
 interface WantedOwner extends OwnerToRead {
   readonly namespace: string;

@@ -46,8 +46,8 @@ import {
   withMissingCopies,
 } from '../plans/unprotect/temporary-monitor.ts';
 import { findNamedPods, resolveWorkload, workloadNotFound } from '../model/workload-names.ts';
-import { listWorkloads } from '../model/workload-pods.ts';
 import type { Note } from '../base/terminal.ts';
+import { PODS_AND_OBJECTS, readNamespace } from '../model/namespace-reader.ts';
 
 interface ProtectRequest {
   readonly mode: PolicyMode;
@@ -292,12 +292,12 @@ function findRow(all: readonly Candidate[], { kind, name }: WorkloadReference): 
  * mode is an exception in the policy, and an exception can only name a whole workload.
  */
 async function findOpened(
-  { client, namespace }: Connection,
+  { reader, namespace }: Connection,
   all: readonly Candidate[],
   named: WorkloadReference,
   options: CommandOptions,
 ): Promise<Candidate | undefined> {
-  const [first] = findNamedPods((await listWorkloads(client, namespace)).of(namespace), named);
+  const [first] = findNamedPods(await readNamespace(reader, namespace, PODS_AND_OBJECTS), named);
   if (first === undefined) return undefined;
   const { podWorkload } = first;
   if (isSameWorkload(named, podWorkload)) return findRow(all, podWorkload);

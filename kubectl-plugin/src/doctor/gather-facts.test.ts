@@ -10,6 +10,7 @@ import { createFakeCluster } from '../testing/fake-cluster.ts';
 import { itemsOf } from './facts.ts';
 import { gatherFacts } from './gather-facts.ts';
 import { checkUncheckedContainers } from './unchecked-containers.ts';
+import { ClusterReader } from '../cluster/cluster-reader.ts';
 
 const AGENT = {
   metadata: {
@@ -43,6 +44,7 @@ async function metricsOf(answer: (path: string) => Promise<Readable>, phase = 'R
   };
   const connection: Connection = {
     client,
+    reader: new ClusterReader(client),
     namespace: 'default',
     close: async () => await Promise.resolve(),
   };
@@ -79,6 +81,7 @@ describe('gatherFacts', () => {
     const client = { ...cluster.api.client, stream };
     const { pods } = await gatherFacts({
       client,
+      reader: new ClusterReader(client),
       namespace: 'shop',
       close: async () => await Promise.resolve(),
     });
@@ -102,7 +105,12 @@ describe('gatherFacts', () => {
         `runtime_enforcer_unchecked_container_info{pod_uid="${each}",container="app",cause="refused"} 1\n`,
     );
     const client = { ...cluster.api.client, stream: () => text(samples.join('')) };
-    const facts = await gatherFacts({ client, namespace: 'shop', close: () => Promise.resolve() });
+    const facts = await gatherFacts({
+      client,
+      reader: new ClusterReader(client),
+      namespace: 'shop',
+      close: () => Promise.resolve(),
+    });
     expect(checkUncheckedContainers(facts)[0]?.subject).toMatch(
       /shop\/web-0\/app on .* shop\/static\/app on .* \(pod with the UID gone\)\/app on node node-1/,
     );

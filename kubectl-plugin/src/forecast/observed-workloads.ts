@@ -165,7 +165,7 @@ export function listInjected({ object, containers }: WorkloadTraces): ContainerI
 
 function keyOfItsPods({ key, owner }: WorkloadObject): WorkloadKey {
   const isPartOfOwner = key.startsWith('Job/') || key.startsWith('ReplicaSet/');
-  return isPartOfOwner && owner !== undefined ? owner : key;
+  return isPartOfOwner && owner !== undefined ? `${owner.kind}/${owner.name}` : key;
 }
 
 function listContainers(specs: readonly Pod[], records: readonly ViolationRecord[]): ContainerImage[] {

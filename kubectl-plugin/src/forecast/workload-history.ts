@@ -39,7 +39,7 @@ interface HistorySources {
 
 export function toHistory(traces: WorkloadTraces, sources: HistorySources): WorkloadHistory {
   const { key, workload, object, pods, records } = traces;
-  const owned = sources.facts.workloads.filter(({ owner }) => owner === key);
+  const owned = sources.facts.workloads.filter(({ owner }) => owner && `${owner.kind}/${owner.name}` === key);
   let times = [object?.creationTimestamp];
   // The workload's object may be unavailable, for example because it is a custom resource. Its creation time is then
   // estimated from its pods, Jobs, violations and proposal.

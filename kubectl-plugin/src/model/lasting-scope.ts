@@ -17,7 +17,6 @@ import { findObject, ignoreForbidden, listObjects, PODS } from '../cluster/objec
 import { containerNames, WORKLOADS } from '../cluster/workloads.ts';
 import {
   type NamespaceWorkloads,
-  parseWorkloadKey,
   toWorkloadObject,
   type WorkloadKey,
   type WorkloadObject,
@@ -93,7 +92,7 @@ function findRunsOnce({ pods = [], workloads }: NamespaceWorkloads): ReadonlyMap
     if (controller !== undefined) note(controller, spec?.restartPolicy);
   }
   for (const { key, owner } of workloads)
-    if (owner !== undefined && key.startsWith('Job/')) note(parseWorkloadKey(owner), 'Never');
+    if (owner !== undefined && key.startsWith('Job/')) note(owner, 'Never');
   return runsOnce;
 }
 

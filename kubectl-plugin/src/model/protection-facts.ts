@@ -156,12 +156,10 @@ export async function findAgents(client: Connection['client']): Promise<AgentFac
 }
 
 /**
- * Returns the parts of {@link findAgents} that do not depend on which agent serves a node. It reads no metrics, which
- * can take seconds during a rollout of the agents.
+ * Like {@link findAgents}, but an agent on standby may count as ready. It reads no metrics, which can take seconds
+ * during a rollout of the agents.
  */
-export async function findInstallation(
-  client: Connection['client'],
-): Promise<Pick<AgentFacts, 'outage' | 'productNamespaces'>> {
+export async function findInstallation(client: Connection['client']): Promise<AgentFacts> {
   return toAgentFacts(await findComponents(client).catch(ignoreForbidden));
 }
 

@@ -6,15 +6,14 @@ import {
   type WorkloadReference,
 } from '@runtime-enforcer/api/resources/workload';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isFinished, type Pod } from '../base/kube-types.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
+import type { ClusterReader } from '../cluster/cluster-reader.ts';
 import { nodeOf } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { findCustomWorkload } from '../cluster/custom-workloads.ts';
 import { findObject, notFound } from '../cluster/objects.ts';
-import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import {
   findBuiltInWorkload,
   isPodType,
@@ -22,14 +21,10 @@ import {
   WORKLOADS,
   type WorkloadResource,
 } from '../cluster/workloads.ts';
-import {
-  groupByWorkload,
-  listWorkloads,
-  ownersIn,
-  toWorkloadObject,
-  type NamespaceWorkloads,
-} from './workload-pods.ts';
+import { toWorkloadObject } from './workload-pods.ts';
+import { PODS_AND_OBJECTS, readNamespace, readNamespaces } from './namespace-reader.ts';
 import { pluginPrefix } from '../base/programs.ts';
+import type { Namespace } from './namespace.ts';
 
 /** A pod or a pod template, with its workload. */
 export interface WorkloadPod {
@@ -39,7 +34,7 @@ export interface WorkloadPod {
 
 /** The cluster and namespace in which the type of a custom resource is looked up. */
 interface WorkloadPlace {
-  readonly client: ApiClient;
+  readonly reader: ClusterReader;
   /** The namespace to look in, or undefined for all namespaces. */
   readonly namespace: string | undefined;
 }
@@ -62,7 +57,7 @@ export async function resolveWorkload(
   const listed = await listKinds(place);
   const kind = listed.find((each) => isTypeOf(type, each));
   if (kind !== undefined) return { kind, name };
-  const served = await findCustomWorkload(place.client, type);
+  const served = await findCustomWorkload(place.reader, type);
   if (served !== undefined) return { kind: withoutGroup(served.kind), name };
 
   const known = new Set([...WORKLOADS.map((each) => each.kind), 'Pod', ...listed]);
@@ -77,18 +72,17 @@ export async function resolveWorkloadOption(
   operand: string,
 ): Promise<WorkloadReference> {
   return await resolveWorkload(operand, async () => {
-    const { client, namespace } = await connect();
-    return { client, namespace: options.flag('all-namespaces') ? undefined : namespace };
+    const { reader, namespace } = await connect();
+    return { reader, namespace: options.flag('all-namespaces') ? undefined : namespace };
   });
 }
 
 /** Returns the unfinished pods that belong to `named`, which can be a workload, a ReplicaSet, a Job or a single pod. */
-export function findNamedPods(listed: NamespaceWorkloads, named: WorkloadReference): readonly WorkloadPod[] {
-  const owners = ownersIn(listed);
+export function findNamedPods(namespace: Namespace, named: WorkloadReference): readonly WorkloadPod[] {
   const found: WorkloadPod[] = [];
-  for (const pod of listed.pods ?? []) {
+  for (const pod of namespace.pods ?? []) {
     if (isFinished(pod)) continue;
-    const podWorkload = findWorkloadOf(pod, owners);
+    const podWorkload = namespace.refOfPod(pod);
     const others = [readController(pod.metadata), { kind: 'Pod', name: pod.metadata.name }];
     const isNamed = others.some((each) => each?.kind === named.kind && each.name === named.name);
     if (isNamed || isSameWorkload(named, podWorkload)) found.push({ pod, podWorkload });
@@ -101,9 +95,9 @@ export function findNamedPods(listed: NamespaceWorkloads, named: WorkloadReferen
  * unscheduled pod. Throws a PluginError if the workload is not found.
  */
 export async function findWorkloadPod(connection: Connection, operand: string): Promise<WorkloadPod> {
-  const { client, namespace } = connection;
+  const { reader, namespace } = connection;
   const named = await resolveWorkload(operand, () => Promise.resolve(connection));
-  const pods = findNamedPods((await listWorkloads(client, namespace)).of(namespace), named);
+  const pods = findNamedPods(await readNamespace(reader, namespace, PODS_AND_OBJECTS), named);
   const createdAt = ({ pod }: WorkloadPod) => Date.parse(String(pod.metadata.creationTimestamp)) || 0;
   const newestFirst = pods.toSorted((one, other) => createdAt(other) - createdAt(one));
   const scheduled = newestFirst.find(({ pod }) => nodeOf(pod) !== '');
@@ -113,7 +107,7 @@ export async function findWorkloadPod(connection: Connection, operand: string): 
   const builtIn = findBuiltInWorkload(type);
   const [unscheduled] = newestFirst;
   if (builtIn === undefined && unscheduled !== undefined) return unscheduled;
-  const resource = builtIn ?? (await findCustomWorkload(client, type));
+  const resource = builtIn ?? (await findCustomWorkload(reader, type));
   const found = (resource && (await findTemplate(connection, resource, named))) ?? unscheduled;
   if (found === undefined) throw workloadNotFound(named, namespace);
   return found;
@@ -129,11 +123,11 @@ export function workloadNotFound({ kind, name }: WorkloadReference, namespace: s
 }
 
 async function findTemplate(
-  { client, namespace }: Connection,
+  { reader, namespace }: Connection,
   resource: WorkloadResource,
   named: WorkloadReference,
 ): Promise<WorkloadPod | undefined> {
-  const object = await findObject(client, resource, { namespace, name: named.name });
+  const object = await findObject(reader, resource, { namespace, name: named.name });
   if (object === undefined) return undefined;
   const isIntermediate = resource.kind === 'Job' || resource.kind === 'ReplicaSet';
   const { kind, name } = (isIntermediate ? readController(object.metadata) : undefined) ?? named;
@@ -144,13 +138,9 @@ async function findTemplate(
  * Lists the kinds of the existing workloads. This includes kinds whose objects the user may not read, because the pods
  * name their owners.
  */
-async function listKinds({ client, namespace }: WorkloadPlace): Promise<readonly string[]> {
-  const listed = await listWorkloads(client, namespace);
-  const kinds = new Set<string>();
-  for (const each of listed.namespaces) {
-    for (const key of groupByWorkload(listed.of(each)).keys()) kinds.add(key.slice(0, key.indexOf('/')));
-  }
-  return [...kinds];
+async function listKinds({ reader, namespace }: WorkloadPlace): Promise<readonly string[]> {
+  const { all } = await readNamespaces(reader, namespace, PODS_AND_OBJECTS);
+  return [...new Set(all.flatMap(({ activeWorkloads }) => activeWorkloads).map(({ ref }) => ref.kind))];
 }
 
 /**

@@ -35,9 +35,9 @@ import { findWorkloadOf, readPodOwners, toOwnerKey, type PodOwners } from '../cl
 /** Identifies a workload within its namespace as `Kind/name`, such as `Deployment/web`. */
 export type WorkloadKey = string;
 
-export interface WorkloadObject {
+export interface WorkloadObject extends WorkloadReference {
   readonly key: WorkloadKey;
-  readonly owner: WorkloadKey | undefined;
+  readonly owner: WorkloadReference | undefined;
   readonly creationTimestamp?: string | undefined;
   /** The times of a Job that has succeeded, or of a CronJob's last successful Job. */
   readonly succeededRun?: SucceededRun | undefined;
@@ -90,8 +90,10 @@ export function toWorkloadObject(object: Workload, resource: WorkloadResource): 
     spec: specWithHooks(written),
   } as Pod;
   return {
+    kind: resource.kind,
+    name,
     key,
-    owner: toWorkloadKey(readController(object.metadata)),
+    owner: readController(object.metadata),
     creationTimestamp: object.metadata.creationTimestamp,
     succeededRun: findSucceededRun(object),
     template,
@@ -214,21 +216,18 @@ export function parseWorkloadKey(key: WorkloadKey): WorkloadReference {
  * Returns the known owners of a namespace's pods, each with the object that owns it in turn. Following this chain, for
  * example from a ReplicaSet to its Deployment, leads to the workload of a pod.
  */
-export function ownersIn({ workloads, owners = new Map() }: NamespaceWorkloads): PodOwners {
-  const all = new Map<string, ReadOwner>(owners);
-  for (const { key, owner, template } of workloads) {
-    const { kind, name } = parseWorkloadKey(key);
-    const controller = owner === undefined ? undefined : parseWorkloadKey(owner);
-    all.set(toOwnerKey(template.metadata.namespace, kind, name), { controller });
-  }
-  return all;
+export function ownersIn({ workloads, owners }: NamespaceWorkloads): PodOwners {
+  const listed = new Map<string, ReadOwner>();
+  for (const { kind, name, owner, template } of workloads)
+    listed.set(toOwnerKey(template.metadata.namespace, kind, name), { controller: owner });
+  return { get: (key) => listed.get(key) ?? owners?.get(key) };
 }
 
 /**
  * Returns whether the pod's ReplicaSet must be fetched separately to find the pod's workload. The list of workloads
  * lacks the ReplicaSets of Deployments, because {@link workloadSelector} filters them out.
  */
-function hasUnlistedOwner({ metadata }: Pod): boolean {
+export function hasUnlistedOwner({ metadata }: Pod): boolean {
   const pod = toOwnedPod(metadata);
   return pod.labels.has(TEMPLATE_HASH_LABEL) && findOwnerToRead(pod)?.resource.kind === 'ReplicaSet';
 }

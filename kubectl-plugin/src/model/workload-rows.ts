@@ -32,6 +32,7 @@ import {
   type WorkloadPods,
 } from './workload-pods.ts';
 import { mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
+import { refOfProposal, refOfRecord } from './namespace.ts';
 
 /** Everything that was read about one namespace: its workloads, pods, policies, proposals and agents. */
 export interface WorkloadFacts extends NamespaceWorkloads, Omit<ProtectionFacts, 'pods' | 'policies'> {
@@ -42,11 +43,9 @@ export interface WorkloadFacts extends NamespaceWorkloads, Omit<ProtectionFacts,
   readonly areProposalsHidden?: boolean;
 }
 
-export function workloadKeyOf({ metadata }: WorkloadPolicyProposal): WorkloadKey {
-  return (
-    toWorkloadKey(metadata.ownerReferences[0] ?? workloadOfProposal(metadata.name)) ??
-    `Proposal/${metadata.name}`
-  );
+export function workloadKeyOf(proposal: WorkloadPolicyProposal): WorkloadKey {
+  const { kind, name } = refOfProposal(proposal);
+  return `${kind}/${name}`;
 }
 
 /** Lists the unacknowledged violations of a namespace. An exec that violates several policies is listed once. */
@@ -59,12 +58,11 @@ export function distinctViolations(policies: readonly WorkloadPolicy[]) {
   );
 }
 
-export function workloadOfViolation({
-  workloadKind,
-  workloadName,
-  podName,
-}: Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'podName'>): WorkloadKey {
-  return workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
+export function workloadOfViolation(
+  record: Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'podName'>,
+): WorkloadKey {
+  const { kind, name } = refOfRecord(record);
+  return `${kind}/${name}`;
 }
 
 /** Returns the state of each of the given pods under the policies of their namespace. */

@@ -126,6 +126,6 @@ function mayCover({ workload, image }: Scope, pod: Pod, owners: PodOwners): bool
   const owner = findOwnerToRead(toOwnedPod(pod.metadata));
   // If the pod's owner could not be read, the pod may belong to `workload`. Count the pod as affected in that case.
   return (
-    owner !== undefined && !owners.has(toOwnerKey(pod.metadata.namespace, owner.resource.kind, owner.name))
+    owner !== undefined && !owners.get(toOwnerKey(pod.metadata.namespace, owner.resource.kind, owner.name))
   );
 }

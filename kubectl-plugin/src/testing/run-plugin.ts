@@ -8,6 +8,7 @@ import { createScreen, formatLine, withoutRepeatedWarnings } from '../base/termi
 import { runProgram } from '../cli/program.ts';
 import { ROOT } from '../cli/root-command.ts';
 import { clusterNow } from '../base/cluster-clock.ts';
+import { ClusterReader } from '../cluster/cluster-reader.ts';
 
 /** The namespace of the context. */
 export const NAMESPACE = 'shop';
@@ -55,7 +56,12 @@ export async function runPlugin(words: readonly string[], surroundings: Surround
       interruption: () => interruption,
       now: clusterNow,
       connect: () =>
-        Promise.resolve({ client, namespace: flags.namespace ?? NAMESPACE, close: () => Promise.resolve() }),
+        Promise.resolve({
+          client,
+          reader: new ClusterReader(client),
+          namespace: flags.namespace ?? NAMESPACE,
+          close: () => Promise.resolve(),
+        }),
     }));
     return { code, stdout, stderr };
   } catch (error) {

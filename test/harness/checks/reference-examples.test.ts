@@ -16,6 +16,7 @@ import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { createExampleShop, EXAMPLE_TIME, writeExampleFiles } from '../plugin/example-shop.ts';
 import { missingLine, parseSections, type PlayedCommand } from '../whole-cluster/played-document.ts';
 import { type DocumentBlock, documentBlocks } from './document-blocks.ts';
+import { ClusterReader } from '../../../kubectl-plugin/src/cluster/cluster-reader.ts';
 
 const PLUGIN = 'kubectl runtime-enforcer ';
 const PAGES = [
@@ -61,7 +62,12 @@ async function runPlugin({ api }: FakeCluster, args: readonly string[]): Promise
     write: (text) => void (output += text),
     note: (text) => void (output += `${toPlainText(text)}\n`),
   };
-  const connection = { client: api.client, namespace: 'shop', close: async () => await Promise.resolve() };
+  const connection = {
+    client: api.client,
+    reader: new ClusterReader(api.client),
+    namespace: 'shop',
+    close: async () => await Promise.resolve(),
+  };
   try {
     await runProgram(ROOT, args, terminal, (flags) => ({
       terminal,

@@ -112,7 +112,7 @@ export async function listCandidates(
     );
   const terminating = new Set(objects.map((each) => each?.metadata.deletionTimestamp && each.metadata.name));
   return namespaces.flatMap((facts) => {
-    const owned = Map.groupBy(facts.workloads, ({ owner }) => owner);
+    const owned = Map.groupBy(facts.workloads, ({ owner }) => owner && `${owner.kind}/${owner.name}`);
     const workloads = describeWorkloads(facts);
     const stepRisks = new StepRisks(facts, workloads, []);
     return workloads.map((workload) => {

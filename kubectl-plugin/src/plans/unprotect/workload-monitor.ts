@@ -27,15 +27,14 @@ import { containerNames } from '../../cluster/workloads.ts';
 import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { toTemporaryChange, workloadOperand } from '../../rules/policy-exceptions.ts';
-import { listPolicies } from '../../model/protection-facts.ts';
 import { monitorCommand, recordingCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
 import { findNamedPods } from '../../model/workload-names.ts';
-import { listWorkloads } from '../../model/workload-pods.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { withoutFutileWaits } from './break-glass.ts';
 import { findMissingCopyError } from './missing-copy-error.ts';
 import { type MonitorRequest, planTemporaryMonitor } from './temporary-monitor.ts';
+import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
 
 /**
  * Returns a plan to start, extend or end the temporary monitor mode of a workload in one policy. The workload's other
@@ -114,13 +113,13 @@ async function planClosingWithoutCopy(
  * for the workload, if that policy applies to all pods or to an existing pod of the workload.
  */
 async function describeReach(
-  { client, namespace }: Connection,
+  { reader, namespace }: Connection,
   opened: WorkloadPolicy,
   workload: WorkloadReference,
   { time, reason = 'new release' }: MonitorRequest,
 ): Promise<Note[]> {
   const notes: Note[] = [];
-  const listed = (await listWorkloads(client, namespace)).of(namespace);
+  const listed = await readNamespace(reader, namespace, { ...PODS_AND_OBJECTS, policies: 'required' });
   const pods = findNamedPods(listed, workload).filter(({ podWorkload }) =>
     isSameWorkload(workload, podWorkload),
   );
@@ -130,7 +129,7 @@ async function describeReach(
     );
 
   const bound = new Set(pods.map(({ pod }) => labelsOf(pod).get(POLICY_LABEL)));
-  const policies = await listPolicies(client, namespace);
+  const { policies } = listed;
   for (const { pod } of pods)
     for (const container of containerNames(pod))
       for (const { policy } of selectAmong({ container, labels: labelsOf(pod) }, policies).applied)

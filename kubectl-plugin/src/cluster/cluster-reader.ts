@@ -1,0 +1,75 @@
+import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { collectionPath } from '@runtime-enforcer/kube/resource-path';
+import { recordOf, type Stored } from '../base/kube-types.ts';
+import { listObjects, type TypedResource } from './objects.ts';
+
+/** Matches the label selectors that the reader can evaluate itself: `key`, `!key` and `key=value`. */
+const SIMPLE_SELECTOR = /^(?:!(?<absent>[\w./-]+)|(?<present>[\w./-]+)(?:=(?<value>[\w.-]+))?)$/;
+
+/**
+ * Reads the cluster for one command, or for one action of the browser page, and remembers each answer and each error.
+ * All parts of a command therefore see the same objects, and none of them has to pass its lists on to the others.
+ *
+ * A reader never sees a later change. So code that waits for a change, or that reads after a write, must use the plain
+ * client or a new reader.
+ */
+export class ClusterReader implements ApiClient {
+  readonly #client: ApiClient;
+  readonly #lists = new Map<string, Promise<readonly KubeObject[]>>();
+  readonly #responses = new Map<string, Promise<unknown>>();
+
+  constructor(client: ApiClient) {
+    this.#client = client;
+  }
+
+  /**
+   * Lists the objects in a namespace, or in all namespaces if it is undefined, sorted by namespace and name. If a list
+   * that includes these objects was requested before, they are taken from that list.
+   */
+  async list<T extends KubeObject = Stored>(
+    resource: TypedResource<T>,
+    namespace: string | undefined,
+    selector?: string,
+  ): Promise<readonly T[]> {
+    const keyOf = (scope: string | undefined, labels = '') => `${collectionPath(resource, scope)}?${labels}`;
+    const matches = toMatcher(selector);
+    const wider = [keyOf(undefined, selector), ...(matches ? [keyOf(namespace), keyOf(undefined)] : [])]
+      .map((key) => this.#lists.get(key))
+      .filter((each) => each !== undefined);
+    const objects = this.#lists.getOrInsertComputed(keyOf(namespace, selector), async () => {
+      for (const list of wider) {
+        // A user who may not list all namespaces may still list this one, so the error of a wider list is not final.
+        const all = await list.catch(() => undefined);
+        if (all === undefined) continue;
+        const isInScope = ({ metadata }: KubeObject) =>
+          namespace === undefined || metadata.namespace === namespace;
+        return all.filter((object) => isInScope(object) && (matches?.(object) ?? true));
+      }
+      return await listObjects(this.#client, resource, namespace, selector);
+    });
+    return (await objects) as readonly T[];
+  }
+
+  /** Sends a GET request, unless the same request was sent before. Throws for any other method. */
+  readonly request: ApiClient['request'] = async (request: ApiRequest) => {
+    const { method = 'GET', path, query, as } = request;
+    if (method !== 'GET') throw new Error(`a ClusterReader cannot send ${method} ${path}`);
+    const key = JSON.stringify([path, query, as]);
+    return await this.#responses.getOrInsertComputed(key, async () => await this.#client.request(request));
+  };
+
+  readonly stream: ApiClient['stream'] = async (request) => await this.#client.stream(request);
+}
+
+/** Returns a test for the objects that a label selector selects, or undefined if the API server has to evaluate it. */
+function toMatcher(selector: string | undefined): ((object: KubeObject) => boolean) | undefined {
+  if (selector === undefined) return () => true;
+  const { absent, present = absent, value } = SIMPLE_SELECTOR.exec(selector)?.groups ?? {};
+  if (present === undefined) return undefined;
+  return ({ metadata }) => {
+    const labels = recordOf(metadata.labels);
+    if (value !== undefined) return labels[present] === value;
+    return Object.hasOwn(labels, present) === (absent === undefined);
+  };
+}

@@ -1,0 +1,251 @@
+// The model of a namespace that every command and the browser page use. This is the only place that decides to which
+// workload a pod, a violation or a proposal belongs. It sends no request; namespace-reader.ts fetches the objects.
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { readController, repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import {
+  isCustomKind,
+  type PodWorkload,
+  workloadOfProposal,
+  type WorkloadReference,
+} from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { type ContainerEvent, imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
+import { isFinished, type Pod } from '../base/kube-types.ts';
+import { PROPOSALS } from '../cluster/objects.ts';
+import { findWorkloadOf, type PodOwners, toOwnerKey } from '../cluster/pod-owners.ts';
+import { containerNames } from '../cluster/workloads.ts';
+import { findImageReason, type WorkloadContainer, type WorkloadOrigin } from '../evidence/narrow-scope.ts';
+import { type AgentFacts, assessPods, type PodAndState } from './pod-protection.ts';
+import { isPartOfOwner, toWorkloadKey, Workload, type WorkloadViolation } from './workload.ts';
+import type { WorkloadObject } from './workload-pods.ts';
+
+/** The objects of one namespace. A list that is left out was not read. */
+export interface NamespaceContents {
+  readonly name: string;
+  /** The Deployments, Jobs and other built-in workloads. */
+  readonly objects?: readonly WorkloadObject[] | undefined;
+  readonly pods?: readonly Pod[] | undefined;
+  /** The owners of pods that are not in `objects`, such as the ReplicaSets of Deployments. */
+  readonly owners?: PodOwners | undefined;
+  readonly policies?: readonly WorkloadPolicy[] | undefined;
+  readonly proposals?: readonly WorkloadPolicyProposal[] | undefined;
+  readonly containerEvents?: readonly ContainerEvent[] | undefined;
+  readonly agents?: AgentFacts | undefined;
+  readonly forbidden?: readonly string[] | undefined;
+  readonly unreadable?: readonly Error[] | undefined;
+}
+
+type RecordedContainer = Pick<ViolationRecord, 'containerName' | 'image'>;
+type RecordedWorkload = Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'podName'>;
+export type PlacedContainer = RecordedContainer & Pick<ViolationRecord, 'workloadKind' | 'workloadName'>;
+
+/** The parts of a workload while they are being collected. */
+interface Group {
+  ref: PodWorkload;
+  readonly pods: Pod[];
+  readonly violations: WorkloadViolation[];
+  proposal?: WorkloadPolicyProposal;
+}
+
+export class Namespace {
+  readonly name: string;
+  /** The Deployments, Jobs and other built-in workloads as they were listed. Most callers need {@link workloads}. */
+  readonly objects: readonly WorkloadObject[];
+  /** All pods, including those that have finished. It is undefined if they were not read or may not be listed. */
+  readonly pods: readonly Pod[] | undefined;
+  /** A policy whose spec cannot be parsed is included, and is marked as `unreadable`. */
+  readonly policies: readonly WorkloadPolicy[];
+  readonly proposals: readonly WorkloadPolicyProposal[];
+  /** The agents' Events about containers. It is undefined if they were not read or may not be listed. */
+  readonly containerEvents: readonly ContainerEvent[] | undefined;
+  readonly agents: AgentFacts;
+  /** The resources that the user may not list, such as `pods`. Events are left out; see {@link containerEvents}. */
+  readonly forbidden: readonly string[];
+  /** One error for each policy, proposal or status that cannot be parsed. */
+  readonly unreadable: readonly Error[];
+  readonly #objectsByKey: ReadonlyMap<string, WorkloadObject>;
+  readonly #owners: PodOwners;
+  #index: { byKey: ReadonlyMap<string, Workload>; keyOf: (record: RecordedWorkload) => string } | undefined;
+  #runsOnce: ReadonlyMap<string, boolean> | undefined;
+
+  constructor(contents: NamespaceContents) {
+    const { name, objects = [], owners } = contents;
+    this.name = name;
+    this.objects = objects;
+    this.pods = contents.pods;
+    this.policies = contents.policies ?? [];
+    this.proposals = contents.proposals ?? [];
+    this.containerEvents = contents.containerEvents;
+    this.agents = contents.agents ?? { agentNodes: undefined };
+    this.forbidden = contents.forbidden ?? [];
+    this.unreadable = contents.unreadable ?? [];
+    this.#objectsByKey = new Map(objects.map((each) => [toWorkloadKey(each), each]));
+    const listed = new Map(
+      objects.map((each) => [toOwnerKey(name, each.kind, each.name), { controller: each.owner }]),
+    );
+    this.#owners = { get: (key) => listed.get(key) ?? owners?.get(key) };
+  }
+
+  get areProposalsHidden(): boolean {
+    return this.forbidden.includes(PROPOSALS.plural);
+  }
+
+  /**
+   * Every workload that has an object, a pod, a violation or a proposal. This includes finished Jobs and deleted
+   * workloads, which {@link activeWorkloads} leaves out.
+   */
+  get workloads(): readonly Workload[] {
+    return [...this.#indexed().byKey.values()];
+  }
+
+  /** The workloads that have unfinished pods, followed by those that may get pods later. */
+  get activeWorkloads(): readonly Workload[] {
+    return this.workloads.filter(({ isActive }) => isActive);
+  }
+
+  /** Returns the workload with this kind and name. If nothing is known about it, the result has no object or pods. */
+  workload({ kind, name }: WorkloadReference): Workload {
+    const ref = { kind, name };
+    const known = this.#indexed().byKey.get(toWorkloadKey(ref));
+    return known ?? this.#toWorkload({ ref, pods: [], violations: [] }, []);
+  }
+
+  /** Returns the workload to which a pod or a pod template belongs. */
+  workloadOfPod(pod: Pod): Workload {
+    return this.workload(this.refOfPod(pod));
+  }
+
+  /** Returns the workload in which a violation occurred. */
+  workloadOfRecord(record: RecordedWorkload): Workload {
+    const { byKey, keyOf } = this.#indexed();
+    return byKey.get(keyOf(record)) ?? this.workload(refOfRecord(record));
+  }
+
+  /** Returns the kind and name of a pod's workload, with the name that an agent may guess from this very pod. */
+  refOfPod(pod: Pod): PodWorkload {
+    return findWorkloadOf(pod, this.#owners);
+  }
+
+  /** Returns the state of each of these pods or pod templates under the namespace's policies, in the same order. */
+  statesOf(pods: readonly Pod[]): readonly PodAndState[] {
+    const policies = new Map(this.policies.map((each) => [toPolicyKey(each.metadata), each]));
+    const { containerEvents } = this;
+    return assessPods({ ...this.agents, containerEvents, pods, policies, owners: this.#owners });
+  }
+
+  /**
+   * Returns what is known about how a workload is created, such as whether another object owns it.
+   * @param recorded the workload's violations. They are used if its Deployment no longer exists: a similar Deployment
+   *   with the same image then shows that an operator generates a new Deployment for each version.
+   */
+  originOf(ref: WorkloadReference, recorded: readonly RecordedContainer[] = []): WorkloadOrigin {
+    const { kind } = ref;
+    const object = this.#objectsByKey.get(toWorkloadKey(ref));
+    if (object !== undefined)
+      return { kind, isControlled: object.owner !== undefined, containers: containerNames(object.template) };
+    if (kind === 'Deployment')
+      return { kind, isControlled: recorded.some((each) => this.#hasRevisionWith(each)) };
+    if (!isCustomKind(kind)) return { kind };
+    this.#runsOnce ??= this.#findRunsOnce();
+    return { kind, runsOnce: this.#runsOnce.get(toWorkloadKey(ref)) ?? this.#runsOnce.get(kind) };
+  }
+
+  /** Adds `imageReason` to an exec, which says why an exception for it should name the image and not the workload. */
+  place<Exec extends PlacedContainer>(exec: Exec): Exec & Pick<WorkloadContainer, 'imageReason'> {
+    const origin = this.originOf({ kind: exec.workloadKind ?? '', name: exec.workloadName ?? '' }, [exec]);
+    return { ...exec, imageReason: findImageReason(origin, exec.containerName) };
+  }
+
+  /** Groups the objects by workload at first use, because many commands need only the policies or the pods. */
+  #indexed() {
+    if (this.#index !== undefined) return this.#index;
+    const groups = new Map<string, Group>();
+    const groupOf = ({ kind, name }: WorkloadReference): Group =>
+      groups.getOrInsertComputed(toWorkloadKey({ kind, name }), () => ({
+        ref: { kind, name },
+        pods: [],
+        violations: [],
+      }));
+    const placed = (this.pods ?? []).map((pod) => ({ pod, ref: this.refOfPod(pod) }));
+    // The order of the groups is that of `activeWorkloads`, in which previews list the workloads.
+    for (const { pod, ref } of placed) if (!isFinished(pod)) groupOf(ref);
+    for (const object of this.objects) if (!isPartOfOwner(object)) groupOf(object);
+    for (const object of this.objects) if (object.owner && isPartOfOwner(object)) groupOf(object.owner);
+    for (const { pod, ref } of placed) {
+      const group = groupOf(ref);
+      if (group.pods.length === 0) group.ref = ref;
+      group.pods.push(pod);
+    }
+
+    const existing = new Set(groups.keys());
+    const refsByPod = new Map(placed.map(({ pod, ref }) => [pod.metadata.name, ref]));
+    // An agent that has not yet read a pod's owners guesses the workload from the pod's name. So if a violation names
+    // an unknown workload, use the workload to which the pod really belongs.
+    const refOf = (record: RecordedWorkload): WorkloadReference => {
+      const named = refOfRecord(record);
+      return existing.has(toWorkloadKey(named)) ? named : (refsByPod.get(record.podName) ?? named);
+    };
+    for (const policy of this.policies) {
+      for (const record of policy.status?.violations ?? [])
+        groupOf(refOf(record)).violations.push({ policy, record, isAcknowledged: false });
+      for (const { violation: record } of policy.status?.acknowledgedViolations ?? [])
+        groupOf(refOf(record)).violations.push({ policy, record, isAcknowledged: true });
+    }
+    for (const proposal of this.proposals) groupOf(refOfProposal(proposal)).proposal = proposal;
+
+    const owned = Map.groupBy(this.objects, ({ owner }) => owner && toWorkloadKey(owner));
+    const byKey = new Map<string, Workload>();
+    for (const [key, group] of groups) byKey.set(key, this.#toWorkload(group, owned.get(key) ?? []));
+    this.#index = { byKey, keyOf: (record) => toWorkloadKey(refOf(record)) };
+    return this.#index;
+  }
+
+  #toWorkload({ ref, pods, violations, proposal }: Group, owned: readonly WorkloadObject[]): Workload {
+    const object = this.#objectsByKey.get(toWorkloadKey(ref));
+    return new Workload(this, { ref, object, owned, pods, violations, proposal });
+  }
+
+  #hasRevisionWith(recorded: RecordedContainer): boolean {
+    const isSame = ([name, image]: readonly [string, string]): boolean =>
+      name === recorded.containerName && repositoryOfRecord({ image }) === repositoryOfRecord(recorded);
+    return this.objects.some(
+      ({ kind, owner, template }) =>
+        owner !== undefined && kind === 'Deployment' && imagesOf(template).some(isSame),
+    );
+  }
+
+  /**
+   * Returns whether all pods of an owner run only once, as those of a Job do. The keys are `Kind/name` for each owner
+   * of pods or Jobs, and `Kind` for all owners of that kind.
+   */
+  #findRunsOnce(): ReadonlyMap<string, boolean> {
+    const runsOnce = new Map<string, boolean>();
+    const note = (owner: WorkloadReference, restartPolicy = 'Always'): void => {
+      for (const key of [toWorkloadKey(owner), owner.kind])
+        runsOnce.set(key, restartPolicy !== 'Always' && runsOnce.get(key) !== false);
+    };
+    for (const { metadata, spec } of this.pods ?? []) {
+      const controller = readController(metadata);
+      if (controller !== undefined) note(controller, spec?.restartPolicy);
+    }
+    for (const { kind, owner } of this.objects)
+      if (owner !== undefined && kind === 'Job') note(owner, 'Never');
+    return runsOnce;
+  }
+}
+
+/** Returns the workload that a violation names, or its pod if it names none. */
+export function refOfRecord({ workloadKind, workloadName, podName }: RecordedWorkload): WorkloadReference {
+  return workloadKind && workloadName
+    ? { kind: workloadKind, name: workloadName }
+    : { kind: 'Pod', name: podName };
+}
+
+/** Returns the workload for which a proposal was learned. If that is unknown, the proposal stands for itself. */
+export function refOfProposal({ metadata }: WorkloadPolicyProposal): WorkloadReference {
+  const { kind = 'Proposal', name = metadata.name } =
+    metadata.ownerReferences[0] ?? workloadOfProposal(metadata.name) ?? {};
+  return { kind, name };
+}
