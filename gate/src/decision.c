@@ -16,7 +16,7 @@ static bool is_exempt(const struct container *container, const struct list *list
 static const char *find_reason_to_pass(const struct container *container, const struct list *list)
 {
 	const char *opening = find_opening(list);
-	if (opening == OPEN_FOR_OLD_AGENT || list->state != LIST_VALID)
+	if (list->state != LIST_VALID)
 		return opening;
 	if (is_exempt(container, list))
 		return "exempt";
@@ -40,7 +40,7 @@ bool must_wait(const struct call *call)
 	if (!may_be_protected)
 		return false;
 	const char *reason = find_reason_to_pass(container, &list);
-	if (is_start && reason != NULL && reason != OPEN_FOR_OLD_AGENT)
+	if (is_start && reason != NULL)
 		record_passed(container, reason);
 	return reason == NULL;
 }

@@ -5,7 +5,6 @@
 #include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include "owner.h"
 #include "paths.h"
 #include "records.h"
 #include "system.h"
@@ -82,8 +81,7 @@ static void install_in_background(void)
 
 bool is_host_file_unwanted(const struct list *list)
 {
-	return list->state == LIST_MISSING || (list->state == LIST_VALID && !list->is_on_host) ||
-	       is_owner_without_gate();
+	return list->state == LIST_MISSING || (list->state == LIST_VALID && !list->is_on_host);
 }
 
 void maintain_host_file(const struct list *list, bool is_in_owner_pod)

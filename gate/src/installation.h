@@ -4,8 +4,7 @@
 
 #include "list.h"
 
-// Whether the file on the host must go: the product is uninstalled or rolled back, or the list no longer asks
-// for it.
+// Whether the file on the host must go: the product is uninstalled, or the list no longer asks for it.
 bool is_host_file_unwanted(const struct list *list);
 
 // Installs or removes the file on the host, as the list says. The gate of a pod calls this regularly. It

@@ -18,7 +18,6 @@
 // from the API server.
 #define BOOT_WAIT_S 120
 
-const char OPEN_FOR_OLD_AGENT[] = "old-agent";
 static const char CANNOT_MARK[] = "cannot-mark";
 
 static bool is_agent_pod_gone;
@@ -122,8 +121,6 @@ const char *find_opening(const struct list *list)
 {
 	if (file_exists(RELEASED_FILE))
 		return "released";
-	if (is_owner_without_gate())
-		return OPEN_FOR_OLD_AGENT;
 	if (file_exists(OVERRIDDEN_FILE))
 		return "overridden";
 	if (list->is_fail_open || are_gates_held_open())

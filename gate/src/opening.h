@@ -3,9 +3,6 @@
 
 #include "list.h"
 
-// The reason for which the gate is open while the owner of the node knows nothing of the gate.
-extern const char OPEN_FOR_OLD_AGENT[];
-
 // Returns the reason why the gate is open, as the word that its records use. Returns NULL if the gate is
 // closed.
 const char *find_opening(const struct list *list);

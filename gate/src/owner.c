@@ -10,7 +10,6 @@
 #define MARK_SIZE 128
 #define MARKS_SIZE (32 * MARK_SIZE)
 #define RECORD_SIZE 2048
-#define MARKS_FIELD "\"marks\":true"
 
 bool is_marked(const char *step, const struct container *container)
 {
@@ -39,12 +38,6 @@ static bool read_record(char record[RECORD_SIZE])
 {
 	size_t size = read_file(OWNER_FILE, record, RECORD_SIZE);
 	return size > 0 && record[size - 1] == '}';
-}
-
-bool is_owner_without_gate(void)
-{
-	char record[RECORD_SIZE];
-	return read_record(record) && strstr(record, MARKS_FIELD) == NULL;
 }
 
 bool are_marks_impossible(void)

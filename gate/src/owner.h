@@ -11,10 +11,6 @@ bool is_marked(const char *step, const struct container *container);
 // Whether an agent has answered the runtime since the node booted.
 bool has_agent_answered(void);
 
-// Whether the owner knows nothing of the gate, like an agent of 0.9.2. Such an agent binds containers without
-// marks.
-bool is_owner_without_gate(void);
-
 // Whether the owner has had no room for its marks, or may have none.
 bool are_marks_impossible(void);
 

@@ -42,17 +42,11 @@ static struct list maintain(void)
 	return list;
 }
 
-// Without a list, or beside an agent that knows nothing of the gate, the gate would only let everything pass.
-static bool is_gate_needed(const struct list *list)
-{
-	return list->state != LIST_MISSING && !is_owner_without_gate();
-}
-
 static bool tick(int queue, const struct plugin *plugin)
 {
 	struct list list = maintain();
 	record_state(false, find_opening(&list));
-	return file_exists(leaving_file) && (pass_connection(queue, plugin) || !is_gate_needed(&list));
+	return file_exists(leaving_file) && (pass_connection(queue, plugin) || list.state == LIST_MISSING);
 }
 
 // Waits in the queue until the connected gate leaves or dies, or until this gate is asked to leave.
@@ -72,7 +66,8 @@ static bool get_connection(struct plugin *plugin)
 	int place = join_queue();
 	if (place >= 0)
 		return wait_for_connection(place, plugin);
-	if (!is_gate_needed(&list)) {
+	// Without a list, the gate would only let everything pass.
+	if (list.state == LIST_MISSING) {
 		usleep(TICK_MS * 1000);
 		return false;
 	}

@@ -71,10 +71,10 @@ export class GateNode {
     await this.files.writeList(finishSteps(formatGateList({ ...SETTINGS, ...settings }, policies, nowMs)));
   }
 
-  /** Writes the lock file as the agent of this pod would. An agent of 0.9.2 does not mark. */
-  async setOwner(pod: string, kind: 'marks' | '0.9.2' = 'marks'): Promise<void> {
-    if (kind === 'marks') this.files.prepareMarks();
-    const record = { pid: 1, epoch: 1, pod: `${NAMESPACE}/${pod}`, marks: kind === 'marks' || undefined };
+  /** Writes the lock file as the agent of this pod would. */
+  async setOwner(pod: string): Promise<void> {
+    this.files.prepareMarks();
+    const record = { pid: 1, epoch: 1, pod: `${NAMESPACE}/${pod}`, marks: true };
     await this.write('/run/runtime-enforcer/owner.lock', JSON.stringify(record));
   }
 

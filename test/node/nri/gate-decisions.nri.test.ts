@@ -313,16 +313,6 @@ describe('the gate opens, and records the start,', () => {
   });
 });
 
-it('the gate is open while an agent of 0.9.2 owns the node', async () => {
-  const { node, runtime } = await startGatedNode();
-  await node.setOwner('old', '0.9.2');
-  expect(await runtime.run()).toBe('started');
-  await expect.poll(() => node.read('state')).toEqual({ version: 1, role: 'pod', open: 'old-agent' });
-  await node.setOwner('new');
-  expect(await runtime.run()).toBe('creation refused');
-  expect(await node.passed()).toEqual([]);
-});
-
 it('a pod with nriFailopen opens the gate although its agent never starts', async () => {
   const { node, runtime } = await startGatedNode();
   const second = node.startPodGate('second', '--fail-open');

@@ -22,7 +22,6 @@ const POD_GONE = '/var/lib/runtime-enforcer/gate/pod-gone';
 
 const REMOVALS: [string, (node: GateNode) => Promise<void>][] = [
   ['an uninstallation', (node) => node.files.removeList()],
-  ['a rollback to 0.9.2', (node) => node.setOwner('old', '0.9.2')],
   ['installOnHost=false', (node) => node.writeList([WEB], { isOnHost: false })],
 ];
 
@@ -69,9 +68,9 @@ describe('the gate of a pod', () => {
   });
 
   // A registration would hold up the node's pods while the new agent waits for a pod that is slow to stop.
-  it('does not register while an agent of 0.9.2 still owns the node', async () => {
+  it('does not register before an agent has written a list', async () => {
     const node = await createNode();
-    await node.setOwner('old', '0.9.2');
+    await node.files.removeList();
     const runtime = await startRuntime(node);
     node.startPodGate('first');
     // The gate removes this file each time before it decides whether to connect.
@@ -81,7 +80,7 @@ describe('the gate of a pod', () => {
     }
     expect(countRegistrations(runtime)).toBe(0);
 
-    await node.setOwner('first');
+    await node.writeList([WEB]);
     await untilRegistered(runtime);
     expect(await runtime.run()).toBe('creation refused');
   });
