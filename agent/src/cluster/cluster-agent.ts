@@ -166,7 +166,7 @@ export function createClusterAgent(parts: {
           observations,
           log,
           counters,
-          isPromoted: (namespace, proposal) => watch.isPromoted(namespace, proposal),
+          isPromoted: (namespace, proposal) => watch.catalog.isPromoted(namespace, proposal),
           containers: () => binder.containers(),
           readRunning: async (container) => (await binder.running(container)).programs,
           timings: { watches: timings },
@@ -239,7 +239,7 @@ export function createClusterAgent(parts: {
       gate: cluster.gate,
       ownPod: cluster.ownPod,
       failOpen: options.failOpen,
-      listPolicies: (keys) => watch.listForGate(keys),
+      listPolicies: (keys) => watch.catalog.listForGate(keys),
       isEnforced: (containerId) => binder.container(containerId)?.state === 'enforced',
       isOverridden: () => enforcer.override() !== 'none',
       beforeFirstList: handover && parts.beforeGateConnects,
@@ -253,7 +253,7 @@ export function createClusterAgent(parts: {
       files: parts.gateFiles,
       isOnHost: cluster.gate.isOnHost,
       notices,
-      mayProtect: (namespace, label) => watch.mayProtect(namespace, label),
+      mayProtect: (namespace, label) => watch.fetcher.mayProtect(namespace, label),
       log,
       failures,
     });
@@ -313,7 +313,7 @@ export function createClusterAgent(parts: {
   const waitForPolicies = async (): Promise<void> => {
     const timeoutMs = handover === undefined ? POLICY_SYNC_TIMEOUT_MS : HELD_POLICY_SYNC_TIMEOUT_MS;
     const ends = [watch.loaded, stopped.promise, delay(timeoutMs, undefined, { ref: false })];
-    if (handover === undefined) ends.push(watch.failed);
+    if (handover === undefined) ends.push(watch.catalog.failed);
     await Promise.race(ends);
   };
 

@@ -1,6 +1,6 @@
 // Works out which copy of a cluster policy a namespace should have. The copy can be missing, because the controller has
 // not reached a new namespace yet, or because Kubernetes has deleted it ahead of the pods of a terminating namespace.
-// The agent then enforces the expected copy in its place (see `policy-watch.ts`).
+// The agent then enforces the expected copy in its place (see `policy-catalog.ts`).
 
 import { randomUUID } from 'node:crypto';
 import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
@@ -40,15 +40,19 @@ interface KnownClusterPolicy {
   readonly modesOfCopies: ReadonlyMap<string, WorkloadPolicySpec>;
 }
 
-interface ExpectedCopiesParts {
+/** What each of the agent's readers of policies needs in order to call the API server, and to report failures. */
+export interface ClusterAccess {
   readonly client: ApiClient;
+  readonly log: Logger;
+  readonly failures: (place: string) => void;
+  readonly timings?: Partial<ReflectorTimings> | undefined;
+}
+
+interface ExpectedCopiesParts extends ClusterAccess {
   /** The chart value `admission.exemptNamespaces`. */
   readonly exemptNamespaces: readonly string[];
   /** Called when the expected copy of this namespace may have changed. Undefined stands for all namespaces. */
   readonly onChange: (namespace: string | undefined) => void;
-  readonly log: Logger;
-  readonly failures: (place: string) => void;
-  readonly timings?: Partial<ReflectorTimings> | undefined;
 }
 
 export class ExpectedCopies {
@@ -100,6 +104,7 @@ export class ExpectedCopies {
     const { metadata, spec } = toPolicyCopy(known.policy, namespace);
     const parts = [spec, ...spec.rulesByContainer.values(), ...(spec.exceptions ?? [])];
     if (!parts.some(({ mode }) => mode === 'protect')) return undefined;
+    // The API server counts generations from 1, so the controller cannot take this version for that of a real copy.
     return { metadata: { ...metadata, uid: known.copyUid, generation: 0 }, spec };
   }
 

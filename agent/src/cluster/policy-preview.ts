@@ -13,7 +13,6 @@ import type { PolicyUser } from '../node/policy-source.ts';
 import { RefusalRules } from '../node/refusal-rules.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { RunOptions } from '../options/run-options.ts';
-import { PolicyStateMap } from '../policies/policy-state.ts';
 import { PolicyWatch } from './policy-watch.ts';
 
 const FETCH_CHECK_MS = 250;
@@ -38,17 +37,13 @@ export function startPolicyPreview(parts: {
 }): PolicyPreview {
   const { client, options, log, failures, required = [] } = parts;
   const implicit = createImplicitPolicies();
-  const noStates = new PolicyStateMap();
   const watch = new PolicyWatch({
     client,
-    table: { complete: () => undefined, state: () => undefined, states: () => noStates },
     applier: {
       apply: (policy) => Promise.resolve(void implicit.update(toPolicyKey(policy.metadata), policy)),
       reject: () => Promise.resolve(),
       remove: (key) => Promise.resolve(void implicit.update(key, undefined)),
     },
-    users: () => [],
-    onUnloaded: () => undefined,
     // Lower the watch's informational messages to debug level. The agent logs the same messages again when it owns the
     // node and loads the policies.
     log: {

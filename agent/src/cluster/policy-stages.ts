@@ -77,6 +77,10 @@ export class PolicyStages {
     return policyOf(this.of(key));
   }
 
+  hasPolicy(key: string): boolean {
+    return this.policy(key) !== undefined;
+  }
+
   /** Whether the agent has fetched the version of the policy that the watch shows, or a newer one. */
   isCurrent(key: string, row: ListedPolicy): boolean {
     const stage = this.of(key);

@@ -117,7 +117,7 @@ it('ignores status updates, label changes and unchanged relists', async () => {
   // The first failure is the closed watch, the second the expired resource version.
   await expect.poll(() => failures.length).toBeGreaterThan(1);
   api.broken = undefined;
-  await expect.poll(() => watch.counters().lists).toBe(2);
+  await expect.poll(() => watch.catalog.reflector.counters().lists).toBe(2);
   api.put('end', policySpec('/bin/b'));
   await expect.poll(appliedNames).toEqual(['web', 'end']);
 });
@@ -211,7 +211,7 @@ it('starts without an API server and keeps trying', async () => {
   api.broken = 503;
   await kernel.table.reject('shop/inherited', 'loaded by the previous agent');
   watch.start();
-  await watch.failed;
+  await watch.catalog.failed;
   expect(kernel.completed).toBe(false);
   expect(watch.compare()).toBe(0);
   expect(kernel.removed).toEqual([]);
@@ -241,10 +241,10 @@ it('knows which proposals have become policies', async () => {
   api.put('renamed', policySpec('/bin/a'), { labels: { [PROMOTED_FROM_LABEL]: 'deploy-web', other: 'x' } });
   watch.start();
   await watch.loaded;
-  expect(watch.isPromoted('shop', 'deploy-web')).toBe(true);
-  expect(watch.isPromoted('shop', 'renamed')).toBe(true);
-  expect(watch.isPromoted('shop', 'deploy-db')).toBe(false);
-  expect(watch.isPromoted('other', 'deploy-web')).toBe(false);
+  expect(watch.catalog.isPromoted('shop', 'deploy-web')).toBe(true);
+  expect(watch.catalog.isPromoted('shop', 'renamed')).toBe(true);
+  expect(watch.catalog.isPromoted('shop', 'deploy-db')).toBe(false);
+  expect(watch.catalog.isPromoted('other', 'deploy-web')).toBe(false);
 });
 
 describe('with the printer columns', () => {
@@ -334,7 +334,7 @@ describe('with the printer columns', () => {
     nowMs = 1_000_000;
     api.broken = 503;
     server.cut();
-    await watch.failed;
+    await watch.catalog.failed;
     watch.compare();
     expect(unloaded.get('shop/job')).toBeUndefined();
     api.broken = undefined;

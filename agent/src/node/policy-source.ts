@@ -71,6 +71,4 @@ export interface PolicySource {
   widenedAtMs?(key: string): number;
   existence(key: string): PolicyExistence;
   unreadIn(namespace: string): readonly UnreadPolicy[];
-  /** Whether the namespace has a policy that was promoted from this proposal, or that has the proposal's name. */
-  isPromoted(namespace: string, proposal: string): boolean;
 }

@@ -3,6 +3,8 @@
 // version stays in force. If several files define a policy that has no earlier version, the file whose name sorts first
 // is used.
 
+import { shortName } from '@runtime-enforcer/api/learning/promotion';
+import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 
@@ -39,6 +41,8 @@ export interface PolicySet {
   update(changes: readonly FilePolicies[]): PolicySetChange;
   policy(namespacedName: string): WorkloadPolicy | undefined;
   policies(): Iterable<WorkloadPolicy>;
+  /** Whether the namespace has a policy that was promoted from this proposal, or that has the proposal's name. */
+  isPromoted(namespace: string, proposal: string): boolean;
   /** Returns the enforced versions of the policies that a file defines, or that it defined when it was last valid. */
   inForceFor(file: string): readonly WorkloadPolicy[];
   conflicts(): readonly PolicyConflict[];
@@ -106,6 +110,16 @@ export function createPolicySet(): PolicySet {
     },
     policy: (key) => inForce.get(key),
     policies: () => inForce.values(),
+    isPromoted(namespace, proposal) {
+      if (inForce.has(`${namespace}/${proposal}`)) return true;
+      const label = shortName(proposal);
+      return inForce
+        .values()
+        .some(
+          ({ metadata }) =>
+            metadata.namespace === namespace && metadata.labels.get(PROMOTED_FROM_LABEL) === label,
+        );
+    },
     inForceFor: (file) => (keysOfFile.get(file) ?? []).flatMap((key) => inForce.get(key) ?? []),
     conflicts: () =>
       definitions

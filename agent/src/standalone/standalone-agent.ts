@@ -69,7 +69,7 @@ export function createStandaloneAgent(parts: {
       : createFileLearner({
           directory: options.learnDirectory,
           nodeName,
-          isPromoted: (namespace, proposal) => source.isPromoted(namespace, proposal),
+          isPromoted: (namespace, proposal) => policies.isPromoted(namespace, proposal),
           log,
           counters,
           learnCommands: options.learnCommands,

@@ -117,7 +117,7 @@ it('starts while the API server is unavailable, and syncs when it returns', asyn
   proxy.setFault(() => 'cut');
   proxy.cutAll();
   watch.start();
-  await watch.failed;
+  await watch.catalog.failed;
   expect(kernel.applied).toEqual([]);
   expect(watch.waitingFor()).toBeDefined();
   proxy.setFault(undefined);
@@ -155,8 +155,8 @@ it('reads rows, gets only needed policies, and reads whole ones if the definitio
     spec: { mode: 'monitor' },
   });
   await expect.poll(() => revisions.get(`${NAMESPACE}/unused`), BUDGET).toMatch(/^[\da-f-]{36}\/2$/);
-  expect(watch.isPromoted(NAMESPACE, 'deploy-x')).toBe(true);
-  await expect.poll(() => watch.counters().bookmarks, BUDGET).toBeGreaterThan(0);
+  expect(watch.catalog.isPromoted(NAMESPACE, 'deploy-x')).toBe(true);
+  await expect.poll(() => watch.catalog.reflector.counters().bookmarks, BUDGET).toBeGreaterThan(0);
   expect(proxy.requests.slice(before).filter((each) => !each.includes('watch=true'))).toEqual([]);
   expect([appliedNames().toSorted(), failures]).toEqual([['all', 'default'], []]);
 
