@@ -5,7 +5,7 @@ import { parse } from 'yaml';
 import { runHostCommand } from '../host/host-command.ts';
 
 /** The last release that has no git tag. Every later release is the commit with the tag `vVERSION`. */
-export const LAST_UNTAGGED = { version: '0.9.2', commit: 'b63fe3b039ed1fd72de449608f064120328bc68e' };
+export const LAST_UNTAGGED = { version: '0.10.0', commit: 'f7805362b1c639f37c19e99971315dd3aacb6c98' };
 
 /** The paths in which a change does not need a new version, because they hold nothing that a user runs. */
 const NOT_RELEASED = ['.ci', '.github', 'docs', 'test', '*.md', '*.test.ts', '*/testing/*'];

@@ -3,7 +3,7 @@
 import { expect } from 'vitest';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { buildRelease } from '../../harness/released/released-images.ts';
-import { LAST_RELEASE } from '../../harness/released/releases.ts';
+import type { UntaggedRelease } from '../../harness/released/releases.ts';
 import type { FileCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import type { GuestNode } from '../../harness/whole-cluster/guest-node.ts';
 import { AGENTS, helm, RELEASE, writeTestValues } from '../../harness/whole-cluster/installation.ts';
@@ -181,9 +181,9 @@ export async function expectUninstallationOpens(
   );
 }
 
-/** Installs the last release, which has no gate, and returns the directory of its chart. */
-export async function installLastRelease({ cluster }: FileCluster): Promise<string> {
-  const { chart, images } = await buildRelease(LAST_RELEASE);
+/** Installs a release, and returns the directory of its chart. */
+export async function installRelease({ cluster }: FileCluster, release: UntaggedRelease): Promise<string> {
+  const { chart, images } = await buildRelease(release);
   const repositories = images.map(({ ref }) => {
     const [, repository = '', name = ''] = /^(.*\/(\w+)):[^:]+$/.exec(ref) ?? [];
     return `--set=${name}.image.repository=${repository}`;

@@ -1,8 +1,9 @@
-// Shows that the gate holds no container after the product has gone back to a release without a gate, or is uninstalled.
+// Shows that the gate holds no container after the product is upgraded, rolled back or uninstalled.
 // A running pod tries a forbidden program in a loop while the releases change.
 
 import { afterEach, beforeAll, expect, it } from 'vitest';
 import { CHART } from '../../../tools/host/repository.ts';
+import { LAST_RELEASE } from '../../harness/released/releases.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import {
   FORBIDDEN_LOOP_PATHS,
@@ -22,7 +23,7 @@ import {
   FAILING_AGENT,
   findAgent,
   HOST_FILE,
-  installLastRelease,
+  installRelease,
   VALUES,
   waitForGate,
 } from './gate-trial.ts';
@@ -35,7 +36,7 @@ let loop: ForbiddenLoop;
 
 beforeAll(async () => {
   await installRuncHook(started().cluster.node);
-  await installLastRelease(started());
+  await installRelease(started(), LAST_RELEASE);
   probes = new Probes(started());
   await probes.prepare();
   const { tenant } = started();
@@ -81,9 +82,10 @@ it('holds nothing after a rollback, although the runtime has started the gate fr
   await cluster.node.read('pgrep', '-f', HOST_FILE.slice(HOST_FILE.lastIndexOf('/') + 1));
   await helm(cluster, 'rollback', RELEASE, '1', '--wait', '--timeout=8m');
   await findAgent(started());
+  await waitForGate(cluster.node, LABELLED);
   expect(await tryPod('after-rollback')).toBe('denied');
   await expectLoopDenied('the rollback');
-  await expect.poll(() => cluster.node.read('ls', '/opt/nri/plugins')).toBe('');
+  expect(await cluster.node.read('ls', HOST_FILE)).toContain(HOST_FILE);
 });
 
 it('holds nothing after a failed upgrade, in which the last release takes the node back', async () => {

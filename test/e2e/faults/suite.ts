@@ -5,7 +5,7 @@
 // container waits while its node has no agent, and that the gate keeps no node down.
 
 import type { RunSuite } from '../../harness/runner/report.ts';
-import { LAST_RELEASE } from '../../harness/released/releases.ts';
+import { LAST_RELEASE, LAST_WITHOUT_GATE } from '../../harness/released/releases.ts';
 import {
   isSelected,
   prepareWholeCluster,
@@ -14,7 +14,6 @@ import {
 } from '../../harness/whole-cluster/cluster-run.ts';
 
 const PLAIN = { withoutCollector: true } as const;
-const WITH_LAST_RELEASE = { ...PLAIN, released: [LAST_RELEASE] };
 
 /**
  * The long end-to-end suite: documented commands, workload and container kinds, and fault injection without and with
@@ -36,8 +35,8 @@ export const run: RunSuite = async (report) => {
       await prepareWholeCluster({ ...PLAIN, newestContainerd: true }),
     );
   }
-  await runWholeCluster('gate-control', report, WITH_LAST_RELEASE);
-  await runWholeCluster('gate-upgrades', report, WITH_LAST_RELEASE);
+  await runWholeCluster('gate-control', report, { ...PLAIN, released: [LAST_WITHOUT_GATE] });
+  await runWholeCluster('gate-upgrades', report, { ...PLAIN, released: [LAST_RELEASE] });
   await runWholeCluster('gate-resets', report, { ...PLAIN, hasJournal: true });
   await runWholeCluster('gate-outage', report, PLAIN);
   return await runWholeCluster('faults', report, { newestContainerd: true, nextAgent: true });

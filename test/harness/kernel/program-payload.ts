@@ -7,8 +7,7 @@ import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { releasedPinsProgram } from '../released/released-pins.ts';
 import { releasedAgent } from '../released/released-programs.ts';
-import { testedReleases } from '../released/releases.ts';
-import type { SuiteScope } from '../runner/report.ts';
+import type { UntaggedRelease } from '../released/releases.ts';
 import { OBJECTS, PROGRAMS, releaseDirectory } from './guest-files.ts';
 
 /**
@@ -35,9 +34,9 @@ export async function programPayload(): Promise<readonly PayloadItem[]> {
 }
 
 /** The addon and the kernel objects of each release, and the program that pins its maps. */
-export async function releasesPayload(scope: SuiteScope): Promise<readonly PayloadItem[]> {
+export async function releasesPayload(releases: Iterable<UntaggedRelease>): Promise<readonly PayloadItem[]> {
   const payload: PayloadItem[] = [];
-  for (const release of testedReleases(scope)) {
+  for (const release of releases) {
     const [target, built] = [releaseDirectory(release.name), dirname(await releasedAgent(release))];
     for (const name of ['enforcer_native.node', 'enforcer.bpf.o', 'probe.bpf.o'])
       payload.push({ path: `${target}/${name}`, source: join(built, name) });

@@ -17,12 +17,19 @@ export const UNTAGGED_RELEASES = [
   { name: '0.9.0', version: '0.9.0', commit: '364d2084421a39a20c2eec645b6f90d1a2d63da3' },
   { name: '0.9.1', version: '0.9.1', commit: 'f779e8825c32a562ef5962ec9ec5c009d94ada2b' },
   { name: '0.9.2', version: '0.9.2', commit: 'b63fe3b039ed1fd72de449608f064120328bc68e' },
+  { name: '0.10.0', version: '0.10.0', commit: 'f7805362b1c639f37c19e99971315dd3aacb6c98' },
 ] as const;
 
 export type UntaggedRelease = (typeof UNTAGGED_RELEASES)[number];
 
 /** The release whose programs must work beside this version, and to which this version can be rolled back. */
-export const LAST_RELEASE = UNTAGGED_RELEASES[11];
+export const LAST_RELEASE = UNTAGGED_RELEASES[12];
+
+/** The last release that lets protected containers start while their node has no agent. */
+export const LAST_WITHOUT_GATE = UNTAGGED_RELEASES[11];
+
+/** The last release whose checks a preemptible kernel without the BPF LSM can skip. */
+export const LAST_WITHOUT_PROBES = UNTAGGED_RELEASES[11];
 
 /** The releases from which a suite upgrades. Each takes minutes to build, so the short form has only two. */
 export function testedReleases(scope: SuiteScope): readonly UntaggedRelease[] {

@@ -1,6 +1,11 @@
-import { cp, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { cp, mkdtemp, readdir, readFile, rm, utimes } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { GateReports } from '@runtime-enforcer/agent/cluster/gate-reports';
+import type { PodNotices } from '@runtime-enforcer/agent/cluster/pod-notices';
+import { GateFiles } from '@runtime-enforcer/agent/gate/gate-files';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { isPaused } from '@runtime-enforcer/kubectl-plugin/plans/protect/privileged-refusal';
 import { readIdentityFile } from '@runtime-enforcer/agent/cluster/identity-file';
 import { createImplicitPolicyStore } from '@runtime-enforcer/agent/cluster/implicit-policy-store';
 import { readInitRunFile } from '@runtime-enforcer/agent/cluster/init-run-file';
@@ -54,7 +59,7 @@ import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { createAuthority } from '@runtime-enforcer/certs/authority';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { renewedAuthority } from '../../../controller/src/certificates/authority-record.ts';
 import { UNTAGGED_RELEASES } from './releases.ts';
 
@@ -83,6 +88,9 @@ const readJsonLines = async <Line>(...path: readonly string[]): Promise<Line[]> 
 const failures = (place: string): never => {
   throw new Error(`failure in ${place}`);
 };
+
+const valueOf = <Value>(parsed: Parsed<Value>): Value =>
+  parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
 
 const countsOf = (violations: Iterable<NodeViolation>): Record<string, number> =>
   Object.fromEntries(
@@ -205,7 +213,7 @@ describe.each(UNTAGGED_RELEASES)('what $name stored', ({ name }) => {
   it('resources of the API server: schema and programs accept them, and no field is lost', async () => {
     const objects = await readJsonLines<{ readonly kind: keyof typeof KINDS }>('resources.jsonl');
     const kinds = Map.groupBy(objects, ({ kind }) => kind);
-    expect(kinds.size).toBe(name.startsWith('0.1') ? 2 : 3);
+    expect(kinds.size).toBe(name.startsWith('0.1.') ? 2 : 3);
     for (const [kind, ofKind] of kinds) {
       const { plural, rewrite } = KINDS[kind];
       const admit = admissionOf(readCrd(plural).crd.spec.versions[0].schema.openAPIV3Schema);
@@ -411,8 +419,7 @@ describe.each(UNTAGGED_RELEASES.slice(7))('what 0.7.0 added, as $name stored it'
 
   it('waiting, lost evidence and redaction marks are read whole, and keep their meaning', async () => {
     const stored = await readJson('round.json');
-    const parsed = parseWorkloadPolicy(stored);
-    const policy = parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
+    const policy = valueOf(parseWorkloadPolicy(stored));
     expect(workloadPolicyObject(policy)).toEqual(stored);
     expect(policy.spec.exceptions?.map(isUntilReady)).toEqual([true, true]);
     const lostAt = '2026-01-31T12:00:00Z';
@@ -439,8 +446,7 @@ describe.each(UNTAGGED_RELEASES.slice(8))('what 0.8.0 added, as $name stored it'
 
   it('stricter rules in lostEvidence: each entry keeps its scope and its time', async () => {
     const stored = await readJson('stricter-rules.json');
-    const parsed = parseWorkloadPolicy(stored);
-    const policy = parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
+    const policy = valueOf(parseWorkloadPolicy(stored));
     expect(workloadPolicyObject(policy)).toEqual(stored);
     // The edits deny only a file, which later releases note in each entry.
     const mark = name === '0.8.0' ? {} : { shellsUnaffected: true };
@@ -459,8 +465,7 @@ describe.each(UNTAGGED_RELEASES.slice(9))('what 0.9.0 added, as $name stored it'
 
   it('shellsUnaffected in lostEvidence: an earlier loss of shell commands keeps its own time', async () => {
     const stored = await readJson('unaffected-shells.json');
-    const parsed = parseWorkloadPolicy(stored);
-    const policy = parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
+    const policy = valueOf(parseWorkloadPolicy(stored));
     expect(workloadPolicyObject(policy)).toEqual(stored);
     expect(policy.status?.lostEvidence).toEqual([
       { lostAt: '2026-01-31T12:01:00Z', shellsUnaffected: true },
@@ -477,6 +482,51 @@ describe.each(UNTAGGED_RELEASES.slice(10))('what 0.9.1 added, as $name stored it
     const freeLock = { tryLock: () => ({ release: () => undefined }) };
     const ownership = await acquireOwnership(freeLock, join(directory, 'owner.lock'));
     expect(ownership).toMatchObject({ epoch: 2, previous: { pid, pod: 'enforcer/agent-1' } });
+  });
+});
+
+describe.each(UNTAGGED_RELEASES.slice(12))('what 0.10.0 added, as $name stored it', ({ name }) => {
+  useStoredFiles(name);
+
+  it("the gate's records: the agent reports the unchecked container and the state of the gate", async () => {
+    const files = new GateFiles(join(directory, 'gate'));
+    const notices = {
+      startedUnchecked: vi.fn<PodNotices['startedUnchecked']>(),
+      flush: () => Promise.resolve(),
+    };
+    const mayProtect = () => Promise.resolve(true);
+    const { log } = fakeReporting();
+    const reports = new GateReports({ files, isOnHost: true, notices, mayProtect, log, failures });
+    await reports.report();
+    expect(notices.startedUnchecked.mock.calls.map(([container]) => container)).toMatchObject([
+      { namespace: 'shop', podName: 'web-0', podUid: 'u1', containerName: 'main' },
+    ]);
+    expect(reports.passed().get('limit')).toBe(1);
+    // A gate that is still connected renews this file every second.
+    await utimes(join(files.runDirectory, 'state'), new Date(), new Date());
+    expect(await reports.state()).toBe('limit');
+    expect(await reports.rebootCoverage()).toBe('unproven');
+  });
+
+  it('temporary monitor mode of a whole cluster: it applies to every workload until its end', async () => {
+    const stored = await readJson('paused-cluster.json');
+    const policy = valueOf(parseClusterWorkloadPolicy(stored));
+    expect(clusterWorkloadPolicyObject(policy)).toEqual(stored);
+    const { spec } = toPolicyCopy(policy, 'shop');
+    const subject = { container: 'main', workload: { kind: 'StatefulSet', name: 'db' } } as const;
+    const modeAt = (time: string) => resolveRules(spec, subject, Date.parse(time)).mode;
+    expect([modeAt('2099-01-31T11:30:00Z'), modeAt('2099-01-31T12:30:00Z')]).toEqual(['monitor', 'protect']);
+  });
+
+  it('evidence-enforced: a cluster policy in monitor mode is known to have enforced its rules', async () => {
+    expect(isPaused(valueOf(parseClusterWorkloadPolicy(await readJson('switched-cluster.json'))))).toBe(true);
+  });
+
+  it('receivedTimestamp: a delayed violation keeps the time of its arrival', async () => {
+    const stored = await readJson('late-violation.json');
+    const policy = valueOf(parseWorkloadPolicy(stored));
+    expect(workloadPolicyObject(policy)).toEqual(stored);
+    expect(policy.status?.violations).toMatchObject([{ receivedTimestamp: '2026-01-31T12:00:00Z' }]);
   });
 });
 

@@ -3,7 +3,8 @@
 /*
  * Writes each stored format with the modules of a release from 0.1.0+2 on. record.ts calls it.
  */
-import { appendFileSync, globSync, mkdirSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, globSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 
@@ -25,6 +26,17 @@ const SHELL_COMMANDS = ['uptime', 'ping -c1 {}', "wc -c '/data/{}'", 'echo "to {
 const WIDE_SHELL_COMMANDS = ['ping -c1 {}{}', 'wc -c {}{}?', 'sleep -?{}{}', 'sendmail -f{}'];
 /** Each gets another redaction mark from 0.7.0. */
 const REDACTED_VALUES = ['a', "'a b'", '"a!b"', 'a!b', '-a'];
+/** A program that writes each kind of the gate's records, if it is linked with the gate's sources. */
+const GATE_WRITER = `
+  #include "records.h"
+  int main(void) {
+    struct container container = {
+      .id = "c1", .name = "main", .pod = "web-0", .pod_uid = "u1", .namespace = "shop", .policy = "web",
+    };
+    record_passed(&container, "limit");
+    record_state(true, "limit");
+    record_installation("installed", 0);
+  }`;
 
 export async function writeStoredData(sources, version, directory) {
   /** Releases keep a module in different folders, or under different names. */
@@ -41,6 +53,7 @@ export async function writeStoredData(sources, version, directory) {
   const notesStricterRules = hasRounds && version !== '0.7.0';
   const marksUnaffectedShells = notesStricterRules && version !== '0.8.0';
   const namesPodInLock = marksUnaffectedShells && version !== '0.9.0';
+  const hasGate = namesPodInLock && !['0.9.1', '0.9.2'].includes(version);
   const { fakeContainer, fakeEvent, fakeKey, fakeReporting } = await load('fake-kernel');
   const { log, counters } = fakeReporting();
   const failures = (place) => {
@@ -421,7 +434,78 @@ export async function writeStoredData(sources, version, directory) {
     // The kernel's lock is not part of the file's content, so the release's addon is not needed.
     const native = { tryLock: () => ({ release() {} }) };
     const { acquireOwnership } = await load('owner-lock');
-    await acquireOwnership(native, join(directory, 'owner.lock'), { pod: 'enforcer/agent-1' });
+    await acquireOwnership(
+      native,
+      join(directory, 'owner.lock'),
+      { pod: 'enforcer/agent-1' },
+      { marks: true },
+    );
+  }
+
+  if (hasGate) {
+    // The directory `gate` stands for the root of a node.
+    const root = join(directory, 'gate');
+    const files = new (await load('gate-files')).GateFiles(root);
+    const settings = {
+      maxWaitMs: 600_000,
+      isOnHost: true,
+      isFailOpen: false,
+      gateLogs: 'agent-?????_product_gate-*.log',
+      exemptNamespaces: ['kube-system'],
+    };
+    // The exception makes the gate uncertain about the pods of the Deployment `web`.
+    const { spec } = policy('web');
+    const gated = [
+      { namespace: 'shop', name: 'web', mode: 'protect', roles: [], spec },
+      { namespace: 'pay', name: 'cluster-policy', mode: 'protect', roles: ['clusterWide'] },
+      { namespace: 'kube-system', name: 'cluster-policy', mode: 'protect', roles: ['clusterWide'] },
+    ];
+    const { finishSteps } = await load('steps');
+    await files.writeList(finishSteps((await load('gate-list')).formatGateList(settings, gated, 0)));
+
+    mkdirSync(files.runDirectory, { recursive: true });
+    const program = join(root, 'writer');
+    const compilation = ['-std=gnu2x', '-D_GNU_SOURCE', '-I.', '-xc', '-', 'records.c', 'system.c'];
+    execFileSync('gcc', [...compilation, '-o', program], {
+      cwd: join(sources, 'gate/src'),
+      input: GATE_WRITER,
+    });
+    execFileSync(program, { cwd: root, stdio: 'ignore' });
+    rmSync(program);
+
+    // One cluster policy is in monitor mode for a limited time, and the other one until someone switches it back.
+    const { parseClusterWorkloadPolicy, clusterWorkloadPolicyObject } = await load('cluster-workload-policy');
+    const { withMarkForPause } = await import(
+      join(sources, 'kubectl-plugin/src/plans/protect/privileged-refusal.ts')
+    );
+    const enforced = {
+      apiVersion: API_VERSION,
+      kind: 'ClusterWorkloadPolicy',
+      metadata: { name: 'only-images' },
+      spec: { mode: 'protect', executables: { imageFiles: 'All' } },
+    };
+    const parsed = valueOf(parseClusterWorkloadPolicy(enforced));
+    const { workload, ...pause } = { ...EXCEPTIONS[0], since: '2099-01-31T11:00:00Z', temporary: true };
+    const paused = clusterWorkloadPolicyObject({ ...parsed, spec: { ...parsed.spec, exceptions: [pause] } });
+    writeFileSync(join(directory, 'paused-cluster.json'), JSON.stringify(paused));
+    const switched = { ...withMarkForPause(enforced), spec: { ...enforced.spec, mode: 'monitor' } };
+    writeFileSync(join(directory, 'switched-cluster.json'), JSON.stringify(switched));
+
+    const record = {
+      id: 0,
+      podName: 'web-0',
+      containerName: 'main',
+      nodeName: 'node-1',
+      executablePath: '/usr/bin/id',
+      action: 'protect',
+      occurrences: 1,
+      firstObservedTimestamp: '2026-01-31T10:00:00Z',
+      lastObservedTimestamp: '2026-01-31T10:00:00Z',
+    };
+    const late = (await load('violation-status')).markLateRecords([record], [], '2026-01-31T12:00:00Z');
+    const object = { ...workloadPolicyObject(policy('web')), status: { violations: late } };
+    const stored = workloadPolicyObject(valueOf(parseWorkloadPolicy(object)));
+    writeFileSync(join(directory, 'late-violation.json'), JSON.stringify(stored));
   }
 
   if (hasConditions) {

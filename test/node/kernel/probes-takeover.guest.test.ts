@@ -9,7 +9,7 @@ import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
 import { releaseNode } from '@runtime-enforcer/agent/kernel/load/node-control';
 import { listPins, pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
 import { OBJECTS, releaseDirectory } from '../../harness/kernel/guest-files.ts';
-import { LAST_RELEASE } from '../../harness/released/releases.ts';
+import { LAST_RELEASE, LAST_WITHOUT_PROBES, type UntaggedRelease } from '../../harness/released/releases.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import type { Place } from './bound-place.ts';
 import { native, openKernel, type Kernel } from './kernel.ts';
@@ -17,7 +17,6 @@ import { ALLOWED, createProbedPlace, EXECUTABLES, FORBIDDEN, SCRIPT } from './pr
 import { STORM_MIN, startStorm } from './storm.ts';
 
 const run = promisify(execFile);
-const RELEASE = LAST_RELEASE.name;
 const PIN_ROOT = '/sys/fs/bpf/probes-takeover';
 const CAPACITY = 65_536;
 /** The test ends the storm. */
@@ -33,11 +32,11 @@ function countSkips(pin: string): number {
   return Number(native.pinnedProgram(pin).info().recursionMisses);
 }
 
-describe(`return probes and the release ${RELEASE}`, () => {
+describe('return probes and earlier releases', () => {
   let place: Place;
   let kernel: Kernel | undefined;
 
-  const runRelease = async (): Promise<void> => {
+  const runRelease = async ({ name }: UntaggedRelease): Promise<void> => {
     const { cgroup, level, pid, mountNamespace } = place;
     const policy = {
       apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
@@ -47,7 +46,7 @@ describe(`return probes and the release ${RELEASE}`, () => {
     };
     const container = { cgroup, level, pid, mountNamespace, container: 'app' };
     const task = { pinRoot: PIN_ROOT, capacity: CAPACITY, ...container, policies: [policy] };
-    await run(process.execPath, [`${releaseDirectory(RELEASE)}/pins.mjs`, JSON.stringify(task)]);
+    await run(process.execPath, [`${releaseDirectory(name)}/pins.mjs`, JSON.stringify(task)]);
   };
   const runAgent = async (objectPath: string, capacity: number): Promise<void> => {
     kernel = await openKernel(undefined, { pinRoot: PIN_ROOT, capacity, objectPath });
@@ -98,7 +97,7 @@ describe(`return probes and the release ${RELEASE}`, () => {
     const own = await openKernel(undefined, { pinRoot: PIN_ROOT });
     place = await createProbedPlace(own, 'probes-takeover');
     await own.stop({ release: true });
-    await runRelease();
+    await runRelease(LAST_WITHOUT_PROBES);
   });
   after(async () => {
     await kernel?.stop({ release: false });
@@ -107,7 +106,7 @@ describe(`return probes and the release ${RELEASE}`, () => {
     await place.close();
   });
 
-  it('an upgrade keeps the checks', async () => {
+  it(`an upgrade from ${LAST_WITHOUT_PROBES.name} keeps the checks`, async () => {
     await expectChecksDuring(
       async () => await runAgent(OBJECTS.enforcer, CAPACITY),
       () => countSkips(REPLACED_PROGRAM),
@@ -125,8 +124,18 @@ describe(`return probes and the release ${RELEASE}`, () => {
     );
   });
 
-  it('a rollback keeps the checks, and removes the probes', async () => {
-    await expectChecksDuring(runRelease, () => countSkips(REPLACED_PROGRAM) + countSkips(MMAP_PROGRAM));
-    deepStrictEqual(await decidingLinks(), []);
+  it(`a rollback to ${LAST_RELEASE.name} lets nothing pass, and keeps the probes`, async () => {
+    await expectChecksDuring(
+      async () => await runRelease(LAST_RELEASE),
+      () => 0,
+    );
+    strictEqual((await decidingLinks()).length, 3);
+  });
+
+  it(`an upgrade from ${LAST_RELEASE.name} lets nothing pass`, async () => {
+    await expectChecksDuring(
+      async () => await runAgent(OBJECTS.enforcer, CAPACITY),
+      () => 0,
+    );
   });
 });

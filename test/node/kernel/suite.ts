@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { architectureNamed } from '../../../tools/host/architecture.ts';
 import { debianPackages } from '../../../tools/release/images/debian-packages.ts';
+import { LAST_RELEASE, LAST_WITHOUT_PROBES, testedReleases } from '../../harness/released/releases.ts';
 import { runParts } from '../../harness/runner/reports-in-turn.ts';
 import type { SuiteReport, SuiteScope, RunSuite } from '../../harness/runner/report.ts';
 import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
@@ -70,7 +71,6 @@ const INCIDENTS = 'incidents';
 /** Compares its result with the table of a guide. */
 const RESTRICT = 'restrict';
 const STABLE = '6.12';
-/** Needs the last release without return probes. */
 const PROBES_TAKEOVER = 'probes-takeover';
 const WITHOUT_LSM = 'lsm=landlock,lockdown,yama';
 
@@ -170,8 +170,9 @@ export const run: RunSuite = async (report, scope) => {
     }))
     .filter(({ suites }) => suites.length > 0);
   const has = (suite: string): boolean => boots.some(({ suites }) => suites.includes(suite));
-  if (has(TAKEOVER) || has(PROBES_TAKEOVER))
-    payload.push(...(await releasesPayload(has(TAKEOVER) ? scope : 'part')));
+  const releases = new Set(has(TAKEOVER) ? testedReleases(scope) : []);
+  if (has(PROBES_TAKEOVER)) releases.add(LAST_WITHOUT_PROBES).add(LAST_RELEASE);
+  payload.push(...(await releasesPayload(releases)));
   if (has(SHELLS) || has(RESTRICT)) {
     payload.push(
       { path: COREUTILS_SINGLE, source: await coreutilsSingle() },
