@@ -382,6 +382,7 @@ describe('the proposals', () => {
     await see('allowedInScripts:', dialog.getByRole('insertion'));
     await see('mode: monitor', dialog.getByRole('insertion'));
     await see('keeps data on a persistent volume', dialog);
+    expect(await dialog.innerText()).not.toContain('did not run during learning');
     expect(await findOptions(dialog)).toEqual([]);
     await inspect('restrict');
     await dialog.getByRole('button', { name: 'Promote to monitor' }).click();

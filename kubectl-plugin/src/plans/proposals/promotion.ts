@@ -2,8 +2,8 @@
 // rules that the options ask for. The controller then creates the policy and deletes the proposal.
 import { isDeepStrictEqual } from 'node:util';
 import { coversProposal } from '@runtime-enforcer/api/learning/covered-proposal';
-import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
-import { reviewPatterns } from '../../review/pattern-review.ts';
+import { type ContainerCoverage, learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
+import { type ReviewedPattern, reviewPatterns } from '../../review/pattern-review.ts';
 import {
   promote,
   PROMOTION_FAILED_CONDITION,
@@ -75,8 +75,16 @@ export interface Promotion {
   readonly insists?: boolean;
 }
 
+/** What the review before a promotion has found in a proposal, before the rules of `--restrict` are added to it. */
+export interface LearningFindings {
+  readonly proposal: WorkloadPolicyProposal;
+  readonly containers: readonly ContainerCoverage[];
+  /** The suggested patterns that match several learned programs. */
+  readonly varied: readonly ReviewedPattern[];
+}
+
 /** Returns a plan to label a proposal for promotion, and to wait until the controller has created its policy. */
-export async function planPromotion(connection: Connection, promotion: Promotion): Promise<Plan> {
+export async function planPromotion(connection: Connection, promotion: Promotion): Promise<Plan & { readonly findings?: LearningFindings }> {
   const { name } = promotion;
   const { title, namespace, find, update } = objectAt(connection, PROPOSALS, name);
   const [current, made] = await Promise.all([find(), findPromotedPolicy(connection, name)]);
@@ -95,7 +103,7 @@ export async function planPromotion(connection: Connection, promotion: Promotion
 
   const requested = POLICY_MODES.find((each) => each === labelsOf(current).get(PROMOTE_LABEL));
   const mode = promotion.mode ?? requested ?? 'monitor';
-  const { prepared, proposal, strengthened, policy, notes, hasGaps, tool } = await preparePromotion(
+  const { prepared, proposal, strengthened, policy, notes, findings, hasGaps, tool } = await preparePromotion(
     connection,
     current,
     { ...promotion, mode },
@@ -112,6 +120,7 @@ export async function planPromotion(connection: Connection, promotion: Promotion
   const result = `to WorkloadPolicy in "${mode}" mode.`;
   return {
     notes,
+    findings,
     question:
       hasGaps && mode === 'protect'
         ? [
@@ -151,7 +160,7 @@ export async function preparePromotion(
   const strengthened = strengthen(labelled, prepared);
   const promoted = promote(strengthened.proposal, promotion.mode);
   const policy = validValue(promoted, (problems) => new PluginError(`${title}: ${problems}`));
-  const { notes, isIncomplete } = reviewLearning(proposal, prepared);
+  const { notes, findings, isIncomplete } = reviewLearning(proposal, prepared);
   const hasGaps = isIncomplete || strengthened.lacksDriftEvidence;
   notes.push(...strengthened.notes, ...strengthened.warnings.map((warning) => ({ warning })));
   // An operator may put the policy label on pods that are already running, and `bind` normally warns of that. But if
@@ -168,7 +177,7 @@ export async function preparePromotion(
     notes.push(
       'This policy checks only paths, so an attacker who overwrites an allowed program can run the new file. To prevent that, promote with --deny-drift.',
     );
-  return { prepared, proposal, strengthened: strengthened.proposal, policy, notes, hasGaps, tool };
+  return { prepared, proposal, strengthened: strengthened.proposal, policy, notes, findings, hasGaps, tool };
 }
 
 /** A request to promote a proposal, together with the data that was read from the cluster for it. */
@@ -221,20 +230,22 @@ function strengthen(object: KubeObject, promotion: PreparedPromotion) {
 function reviewLearning(
   proposal: WorkloadPolicyProposal,
   { podSpec, amendments, addsDraft }: PreparedPromotion,
-): { readonly notes: Note[]; readonly isIncomplete: boolean } {
+): { readonly notes: Note[]; readonly findings: LearningFindings; readonly isIncomplete: boolean } {
   const containers = learningCoverage(proposal, podSpec);
   const withGaps = containers.filter((each) => describeGaps(each).length > 0);
   const patterns = reviewPatterns(proposal.spec.rulesByContainer, podSpec);
   const volumes = addsDraft === true ? [] : volumeGaps(containers);
+  const varied = patterns.filter(hasVaried);
   // The browser page has its own words for these findings, which name its buttons instead of options.
-  const findings = [...coverageNotes(withGaps), ...suggestionNotes(patterns.filter(hasVaried))];
+  const texts = [...coverageNotes(withGaps), ...suggestionNotes(varied)];
   const notes = [
     ...(amendments?.added ?? []).map((each) => `Adding ${each}.`),
-    ...findings.map((text) => ({ text, onPage: '' })),
+    ...texts.map((text) => ({ text, onPage: '' })),
     ...volumes.map((warning) => ({ warning, onPage: '' })),
     ...toWarnings(ruleWarnings(proposal, patterns)),
   ];
-  return { notes, isIncomplete: volumes.length > 0 || withGaps.length > 0 };
+  const findings = { proposal, containers, varied };
+  return { notes, findings, isIncomplete: volumes.length > 0 || withGaps.length > 0 };
 }
 
 /**

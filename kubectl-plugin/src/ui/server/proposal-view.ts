@@ -21,11 +21,11 @@ import type {
   Observation,
   WorkloadPolicyProposal,
 } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { describeCoverage, hasVaried } from '../../views/proposals/proposal-findings.ts';
+import { describeCoverage } from '../../views/proposals/proposal-findings.ts';
 import type { NamespaceModel } from './namespace-model.ts';
 import { workloadKeyOf } from '../../model/workload-rows.ts';
 import { summarizeProposal } from '../../review/proposal-summary.ts';
-import type { PodSpec } from '../../base/kube-types.ts';
+import type { LearningFindings } from '../../plans/proposals/promotion.ts';
 import type { ObjectRef } from '../../cluster/objects.ts';
 import { matching, toPaged } from './paging.ts';
 import type { Route } from './route.ts';
@@ -85,20 +85,13 @@ export function toProposalView(proposal: WorkloadPolicyProposal, { workloads }: 
   };
 }
 
-/**
- * Returns the warnings for the dialog that promotes a proposal: signs that learning missed programs, and risky paths.
- * The plan of the promotion adds the warnings about patterns and other rules.
- */
-export function warnOfPromotion(proposal: WorkloadPolicyProposal, podSpec: PodSpec | undefined): string[] {
-  const gaps = learningCoverage(proposal, podSpec).flatMap((coverage) =>
-    describeLearningGaps(coverage, proposal.metadata),
+/** Turns what the plan of a promotion has found into warnings that name the buttons of the page. */
+export function describeFindings({ proposal, containers, varied }: LearningFindings): string[] {
+  const gaps = containers.flatMap((coverage) => describeLearningGaps(coverage, proposal.metadata));
+  const varying = varied.map(
+    ({ containerName, pattern }) =>
+      `container ${containerName} ran several programs that match ${pattern}. To allow the next such program too, first choose "Use pattern"`,
   );
-  const varying = reviewPatterns(proposal.spec.rulesByContainer, podSpec)
-    .filter(hasVaried)
-    .map(
-      ({ containerName, pattern }) =>
-        `container ${containerName} ran several programs that match ${pattern}. To allow the next such program too, first choose "Use pattern"`,
-    );
   const risks = reviewProposal(proposal)
     .paths.map(toPathEntry)
     .filter(({ warnings }) => warnings.length > 0)

@@ -14,12 +14,8 @@ import {
   CLUSTER_POLICIES,
   clusterPolicyOrOutlineOf,
   findObject,
-  objectAt,
   POLICIES,
-  proposalOf,
-  PROPOSALS,
 } from '../../cluster/objects.ts';
-import { readProposalWorkload } from '../../cluster/proposal-workload.ts';
 import { counted } from '../../output/named.ts';
 import { parseWorkload } from '../../cluster/workloads.ts';
 import { planAcknowledgements, selectViolations } from '../../plans/rules/acknowledgement.ts';
@@ -27,7 +23,7 @@ import { applyPlan, PROTECTING } from '../../plans/apply-plan.ts';
 import { planBinding } from '../../plans/protect/binding.ts';
 import { IMAGE_POLICY } from '../../plans/protect/namespace-policy.ts';
 import { planTemporaryMonitor } from '../../plans/unprotect/temporary-monitor.ts';
-import { type Plan, saying } from '../../plans/plan.ts';
+import { type Plan, saying, toWarnings } from '../../plans/plan.ts';
 import { requestChanges, requestRemedies } from '../../plans/rules/policy-entries.ts';
 import { planMode } from '../../plans/rules/policy-mode.ts';
 import { planPromotion } from '../../plans/proposals/promotion.ts';
@@ -59,7 +55,7 @@ import { StoppedError, WriteGuard, type ActionPhase } from './confirmed-writes.t
 import { listOf, textOf, unchecked } from '../../base/kube-types.ts';
 import type { LocalServerOptions } from './local-server.ts';
 import { reviewPermission } from './permissions.ts';
-import { warnOfPromotion } from './proposal-view.ts';
+import { describeFindings } from './proposal-view.ts';
 
 import colors from 'picocolors';
 import { clusterNow } from '../../base/cluster-clock.ts';
@@ -137,8 +133,6 @@ export async function runAction(
       const shortfall = await findShortfall?.();
       if (shortfall) throw new PluginError(shortfall.problem, shortfall.details.map(toPlainText).join('\n'));
     }
-    if (action.kind === 'promote' && phase.kind === 'preview')
-      warnings.unshift(...(await readPromotionWarnings(connection, action.name)).map((text) => [text]));
   } catch (cause) {
     const isStopped =
       cause instanceof StoppedError || (cause instanceof Error && cause.cause instanceof StoppedError);
@@ -151,17 +145,6 @@ export async function runAction(
     else error = describeFailure(cause);
   }
   return { plan: table, output, notes, warnings, ...guarded.writes(), error };
-}
-
-/**
- * Call this after the dry run of a promotion. The `WriteGuard` then answers the read of the proposal with the result of
- * that dry run, so the warnings are about exactly the paths that the preview shows.
- */
-async function readPromotionWarnings(connection: Connection, name: string): Promise<string[]> {
-  const stored = await objectAt(connection, PROPOSALS, name).find();
-  if (stored === undefined) return [];
-  const proposal = proposalOf(stored);
-  return warnOfPromotion(proposal, (await readProposalWorkload(connection, proposal)).podSpec);
 }
 
 /** Returns the text of a line for the page, or nothing if the line is only for the command line. */
@@ -232,12 +215,11 @@ async function makePlan(
       const entries = parseEntries([action.executable], action.isPattern ? 'patterns' : 'paths');
       return await planProposalEdit(connection, { ...action, entries });
     }
-    case 'promote':
-      return await planPromotion(connection, {
-        ...action,
-        restricts: action.restrict === true,
-        deniesDrift: true,
-      });
+    case 'promote': {
+      const promotion = { ...action, restricts: action.restrict === true, deniesDrift: true };
+      const { findings, notes = [], ...plan } = await planPromotion(connection, promotion);
+      return { ...plan, notes: [...toWarnings(findings ? describeFindings(findings) : []), ...notes] };
+    }
     case 'setMode':
       return await planMode(connection, action.name, action.mode);
     case 'bind':
