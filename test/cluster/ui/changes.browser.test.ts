@@ -208,7 +208,7 @@ describe('a selected violation that is resolved elsewhere', () => {
   );
 });
 
-describe('the trial of a cluster policy', () => {
+describe('a cluster policy', () => {
   const policy = { resource: CLUSTER_WORKLOAD_POLICIES, name: 'only-images' };
   const trial = { executables: { shells: 'Deny' } };
   let ui: UiProcess;
@@ -225,7 +225,19 @@ describe('the trial of a cluster policy', () => {
     await remove();
   });
 
-  it('stays through a switch to monitor mode and back, until it is adopted', async () => {
+  it('names the policies that still deny after a switch to monitor mode', async () => {
+    onTestFinished(async () => await change(policy, { spec: { mode: 'protect' } }));
+    const { page, see, press, confirm, dialog, inspect } = await open('view=cluster&name=only-images', ui);
+    const remaining = /Programs are still denied by WorkloadPolicy .*unprotect namespace .* --for 1h/s;
+    await press('Switch all namespaces to monitor');
+    await see(remaining, dialog);
+    await confirm('Switch all namespaces to monitor');
+    await see(remaining, page.locator('.toast.amber'));
+    await inspect('still-denying');
+    expect(await get(policy)).toHaveProperty('spec.mode', 'monitor');
+  });
+
+  it('keeps its trial through a switch to monitor mode and back, until the trial is adopted', async () => {
     await change(policy, { spec: { trial } });
     const { see, press, confirm, dialog, inspect } = await open('view=cluster&name=only-images', ui);
     for (const mode of ['monitor', 'protect']) {
@@ -245,7 +257,7 @@ describe('the trial of a cluster policy', () => {
     expect(await get(policy)).not.toHaveProperty('spec.trial');
   });
 
-  it('is not adopted by the switch to protect mode if somebody else has switched first', async () => {
+  it('does not adopt its trial on the switch to protect mode if somebody else has switched first', async () => {
     await change(policy, { spec: { mode: 'monitor', executables: { shells: null }, trial } });
     const { see, press, confirm } = await open('view=cluster&name=only-images', ui);
     await press('Switch all namespaces to protect');

@@ -84,7 +84,10 @@ export interface LearningFindings {
 }
 
 /** Returns a plan to label a proposal for promotion, and to wait until the controller has created its policy. */
-export async function planPromotion(connection: Connection, promotion: Promotion): Promise<Plan & { readonly findings?: LearningFindings }> {
+export async function planPromotion(
+  connection: Connection,
+  promotion: Promotion,
+): Promise<Plan & { readonly findings?: LearningFindings }> {
   const { name } = promotion;
   const { title, namespace, find, update } = objectAt(connection, PROPOSALS, name);
   const [current, made] = await Promise.all([find(), findPromotedPolicy(connection, name)]);

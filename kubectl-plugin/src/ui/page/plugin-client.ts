@@ -73,6 +73,7 @@ export async function sendAction(
       output: [],
       notes: [],
       warnings: [],
+      shortfall: [],
       diff: [],
       changes: [],
       written,

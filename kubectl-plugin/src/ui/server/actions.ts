@@ -138,6 +138,8 @@ export interface Outcome {
    * a line break inside a string.
    */
   readonly warnings: readonly (readonly string[])[];
+  /** The lines that say what the changes leave unachieved, for example that other policies still deny programs. */
+  readonly shortfall: readonly string[];
   readonly diff: readonly DiffLine[];
   /**
    * A hash of each write to the API server. When the user confirms a preview, the page sends these hashes to

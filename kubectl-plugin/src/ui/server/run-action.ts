@@ -10,12 +10,7 @@ import { reportError } from '../../base/error-text.ts';
 import type { Terminal } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { withGitWarnings } from '../../cluster/git-managers.ts';
-import {
-  CLUSTER_POLICIES,
-  clusterPolicyOrOutlineOf,
-  findObject,
-  POLICIES,
-} from '../../cluster/objects.ts';
+import { CLUSTER_POLICIES, clusterPolicyOrOutlineOf, findObject, POLICIES } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
 import { parseWorkload } from '../../cluster/workloads.ts';
 import { planAcknowledgements, selectViolations } from '../../plans/rules/acknowledgement.ts';
@@ -31,6 +26,7 @@ import { parseEntries, planProposalEdit } from '../../plans/proposals/proposal-e
 import { planNamespaceProtection } from '../../plans/protect/namespace-protection.ts';
 import { planClusterProtection } from '../../plans/protect/protection.ts';
 import { planRuleUpdate } from '../../plans/rules/rule-update.ts';
+import { planClusterRelease } from '../../plans/unprotect/cluster-unprotection.ts';
 import { planNamespaceRelease } from '../../plans/unprotect/unprotection.ts';
 import {
   type Candidate,
@@ -117,6 +113,7 @@ export async function runAction(
   } as const;
   let table: Outcome['plan'];
   let error: readonly string[] = [];
+  const shortfall: string[] = [];
   try {
     for await (const plan of makePlans(connection, action, terminal)) {
       // The page offers the confirmation only after a successful preview, so a harmful change must already fail here.
@@ -130,8 +127,11 @@ export async function runAction(
       const { findShortfall, ...rest } = plan;
       await applyPlan(isSilent ? { ...terminal, print: () => undefined } : terminal, rest, options);
       // `applyPlan` would report a missed purpose only through an exit code, and the page would show a success.
-      const shortfall = await findShortfall?.();
-      if (shortfall) throw new PluginError(shortfall.problem, shortfall.details.map(toPlainText).join('\n'));
+      const missed = await findShortfall?.();
+      if (missed === undefined) continue;
+      const details = missed.details.flatMap(toPageLines);
+      if (guarded.writes().changes.length === 0) throw new PluginError(missed.problem, details.join('\n'));
+      shortfall.push(missed.problem, ...details);
     }
   } catch (cause) {
     const isStopped =
@@ -144,7 +144,7 @@ export async function runAction(
       error = [`The preview ${cause.message}.`, ...describeFailure(cause.cause)];
     else error = describeFailure(cause);
   }
-  return { plan: table, output, notes, warnings, ...guarded.writes(), error };
+  return { plan: table, output, notes, warnings, shortfall, ...guarded.writes(), error };
 }
 
 /** Returns the text of a line for the page, or nothing if the line is only for the command line. */
@@ -244,6 +244,8 @@ async function planClusterChange(
   connection: Connection,
   action: Extract<Action, { kind: 'protectCluster' | 'adoptTrial' }>,
 ): Promise<Plan> {
+  if (action.kind === 'protectCluster' && action.name !== undefined && action.mode === 'monitor')
+    return await planClusterRelease(connection, action.name, action.mode);
   const { name = IMAGE_POLICY } = action;
   const request = { mode: action.kind === 'adoptTrial' ? 'protect' : action.mode, converts: false } as const;
   const stored = await findObject(connection.client, CLUSTER_POLICIES, { name });

@@ -213,7 +213,7 @@ function Written({ lines }: { lines: readonly string[] }) {
 
 /** Shows the result of an action's dry run: its errors, warnings and notes, and what it would change. */
 function Preview({ outcome, isFolded }: { outcome: Outcome; isFolded: boolean }) {
-  const { error, notes, warnings, output, diff, changes, plan } = outcome;
+  const { error, notes, warnings, shortfall, output, diff, changes, plan } = outcome;
   const remarks = diff.length === 0 ? [...notes, ...output] : notes;
   const changed = (
     <pre class="diff" tabIndex={0} role="group" aria-label="Preview">
@@ -223,7 +223,7 @@ function Preview({ outcome, isFolded }: { outcome: Outcome; isFolded: boolean })
   return (
     <>
       <Failure lines={error} />
-      <Warnings texts={warnings.map((lines) => lines.join('\n'))} />
+      <Warnings texts={[shortfall, ...warnings].map((lines) => lines.join('\n')).filter(Boolean)} />
       {plan && <PlanTables plan={plan} />}
       <Notes lines={remarks} />
       {diff.length > 0 && (plan !== undefined || isFolded) && (

@@ -3,6 +3,7 @@ import { useEffect } from 'preact/hooks';
 import { counted } from '../../../output/named.ts';
 import type { Outcome, RunningAction } from '../../server/actions.ts';
 import { fetchOutcome, stopRun } from '../plugin-client.ts';
+import { capitalize } from './elements.tsx';
 
 /** The names of the two actions for selected workloads, by the mode that they lead to. */
 export const BULK_LABELS = { monitor: 'Try own allow-list', protect: 'Enforce own allow-list' } as const;
@@ -15,7 +16,7 @@ export function Result({ outcome, onDismiss }: { outcome: Outcome; onDismiss: ()
     ({ namespace, kind, name, reason }) => `${kind} ${namespace}/${name} was left out: ${reason}.`,
   );
   const hasFailed = outcome.error.length > 0;
-  const isComplete = !hasFailed && leftOut.length === 0;
+  const isComplete = !hasFailed && leftOut.length + outcome.shortfall.length === 0;
   useEffect(() => {
     const timer = isComplete ? setTimeout(onDismiss, RESULT_MS) : undefined;
     return () => clearTimeout(timer);
@@ -26,7 +27,7 @@ export function Result({ outcome, onDismiss }: { outcome: Outcome; onDismiss: ()
   return (
     <div class={`toast ${isComplete ? 'green' : 'amber'}`}>
       <p class="lines" tabIndex={0}>
-        {[...lines, ...leftOut].join('\n')}
+        {[...lines, ...leftOut, capitalize(outcome.shortfall.join('\n'))].join('\n').trim()}
       </p>
       <button class="quiet" onClick={onDismiss}>
         Dismiss
