@@ -12,7 +12,7 @@ import { createKnownPolicies } from './admission/known-policies.ts';
 import { NewNodes } from './admission/new-nodes.ts';
 import { UnscheduledPods } from './admission/unscheduled-pods.ts';
 import { createWebhooks } from './admission/webhooks.ts';
-import { createLeaderTasks, type LeaderTasks } from './leader-tasks.ts';
+import { createLeaderTasks, type LeaderTasks, type LeaderTasksContext } from './leader-tasks.ts';
 import { createLeadership, type Leadership } from './leadership/leadership.ts';
 import {
   type ControllerMetrics,
@@ -25,6 +25,7 @@ import { observeExceptions } from './status/metrics/exception-metrics.ts';
 import { createSessionStore } from './status/pods/session-store.ts';
 import type { StatusLoopOptions } from './status/status-loop.ts';
 import { createStatusMetrics } from './status/metrics/status-metrics.ts';
+import { Watches } from './watches.ts';
 
 export interface Controller {
   readonly metrics: ControllerMetrics;
@@ -58,15 +59,28 @@ export function createController(parts: ControllerParts): Controller {
   const host = options.podName ?? hostname();
   const types = [...BUILT_IN_TYPES, ...options.webhook.customWorkloads];
 
+  const watches = new Watches({ client, log });
+  /** The leader's tasks, from which most metrics read. It is undefined while this replica is not the leader. */
+  let tasks: LeaderTasks | undefined;
+  const clusterPolicies = () => tasks?.clusterPolicies.policies() ?? [];
+  const gauges = () => tasks?.statusLoop.gauges();
+
   const metrics = createControllerMetrics({
     isLeader: () => leadership.isLeader(),
-    promotionDepth: () => tasks.promotionDepth(),
+    promotionDepth: () => tasks?.promotion.depth() ?? 0,
   });
   const sessions =
     sessionConfigMap === undefined
       ? undefined
-      : createSessionStore({ client, namespace, name: sessionConfigMap, log, onLost: metrics.sessionsLost });
-  const tasks: LeaderTasks = createLeaderTasks({
+      : createSessionStore({
+          client,
+          watches,
+          namespace,
+          name: sessionConfigMap,
+          log,
+          onLost: metrics.sessionsLost,
+        });
+  const context: LeaderTasksContext = {
     host,
     log,
     metrics,
@@ -83,46 +97,39 @@ export function createController(parts: ControllerParts): Controller {
       agentPlacement: options.agentPlacement,
       sessionsOf: sessions?.sessionsOf,
       reports: managedBy === undefined ? undefined : { managedBy, types },
-      metrics: createStatusMetrics(
-        metrics.registry,
-        () => tasks.statusGauges(),
-        () => tasks.clusterPolicies(),
-      ),
+      metrics: createStatusMetrics(metrics.registry, gauges, clusterPolicies),
       emit,
     },
-  });
-  observeTasks(metrics, tasks);
+  };
+  observeClusterPolicies(metrics.registry, () => tasks?.clusterPolicies.statuses() ?? new Map());
+  observeExceptions(metrics.registry, { policies: () => gauges()?.policies() ?? [], clusterPolicies });
+  observeStartupTaints(metrics.registry, () => tasks?.taintRemover?.taintedNodes() ?? []);
   const leadership: Leadership = createLeadership({
     client,
     namespace,
     identity: `${host}_${randomBytes(8).toString('hex')}`,
     timings: options.election,
-    tasks: (leading) => tasks.create(leading),
+    createTasks: (leading) => (tasks = createLeaderTasks(leading, context)),
+    onStopping: () => (tasks = undefined),
     log,
   });
-  const policies = createKnownPolicies({
-    client,
-    onError: (err, waitMs) => log.warn({ err, waitMs }, 'watching policies failed; will retry'),
-  });
+  const policies = createKnownPolicies(client, watches);
   const scheduling = options.webhook.waitsForAgent
     ? {
         newNodes: new NewNodes({
           client,
+          watches,
           namespace,
           agentSelector: status.agentSelector,
           placement: options.agentPlacement,
-          log,
         }),
         pods: new UnscheduledPods({
           client,
+          watches,
           exemptNamespaces: listExemptNamespaces(namespace, exemptNamespaces),
-          log,
         }),
       }
     : undefined;
-  const caches = [policies, sessions, scheduling?.newNodes, scheduling?.pods].filter(
-    (each) => each !== undefined,
-  );
   const webhooks = createWebhooks({
     ownNamespace: namespace,
     client,
@@ -140,20 +147,7 @@ export function createController(parts: ControllerParts): Controller {
     webhooks,
     leadership,
     synced: policies.synced,
-    start() {
-      for (const cache of caches) cache.start();
-    },
-    async stop() {
-      await Promise.all(caches.map((cache) => cache.stop()));
-    },
+    start: () => watches.start(),
+    stop: () => watches.stop(),
   };
-}
-
-function observeTasks({ registry }: ControllerMetrics, tasks: LeaderTasks): void {
-  observeClusterPolicies(registry, () => tasks.clusterPolicyStatuses());
-  observeExceptions(registry, {
-    policies: () => tasks.statusGauges()?.policies() ?? [],
-    clusterPolicies: () => tasks.clusterPolicies(),
-  });
-  observeStartupTaints(registry, () => tasks.taintedNodes());
 }

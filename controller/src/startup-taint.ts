@@ -11,15 +11,13 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreOutdated } from '@runtime-enforcer/kube/api-error';
 import { backOffMs, type BackOffSettings } from '@runtime-enforcer/api/base/back-off';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
-import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { NODES, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { LeaderTask } from './leadership/leadership.ts';
 import { AGENT_GRACE_MS } from './status/agents/agent-fleet.ts';
 import type { AgentStream } from './status/agents/agent-stream.ts';
 import type { StatusLoop } from './status/status-loop.ts';
+import type { Watches } from './watches.ts';
 
 /** How often a tainted node is checked. The check reads the agent's last report from memory, and sends no request. */
 const POLL_MS = 500;
@@ -58,20 +56,21 @@ interface TaintedNode {
   readonly createdAt: number;
 }
 
-export interface StartupTaintRemover extends LeaderTask {
+export interface StartupTaintRemover {
   /** Returns the names of the nodes that still have the taint. */
   taintedNodes(): readonly string[];
 }
 
 export interface StartupTaintOptions {
   readonly client: ApiClient;
+  readonly watches: Watches;
   readonly key: string;
   readonly nodes: Pick<StatusLoop, 'agentOn' | 'exclusionOf'>;
   readonly log: Logger;
 }
 
 export function createStartupTaintRemover(options: StartupTaintOptions): StartupTaintRemover {
-  const { client, key, nodes, log } = options;
+  const { client, watches, key, nodes, log } = options;
 
   function toTaintedNode({ metadata, spec }: KubeObject): TaintedNode | undefined {
     const taints: readonly unknown[] =
@@ -109,7 +108,7 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
     return removal.nextMs - performance.now();
   }
 
-  const store = createObjectStore<TaintedNode>({ transform: toTaintedNode });
+  const store = watches.view({ resource: NODES, transform: toTaintedNode });
   const queue = createWorkQueue({
     concurrency: CONCURRENCY,
     maxFailures: Number.POSITIVE_INFINITY,
@@ -148,24 +147,9 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
     },
     onFailure: (node, err) => log.warn({ err, node }, 'removing the startup taint failed; will retry'),
   });
-  const watch = createReflector({
-    client,
-    resource: NODES,
-    store,
-    onChange: (change) => queue.add(change.key),
-    onError: (err, waitMs) => log.warn({ err, waitMs }, 'watching nodes failed; will retry'),
-  });
-  return {
-    name: 'startup taint',
-    start() {
-      queue.start();
-      watch.start();
-    },
-    async stop() {
-      await Promise.all([queue.stop(), watch.stop()]);
-    },
-    taintedNodes: () => Array.from(store.entries(), ([name]) => name),
-  };
+  store.onChange((change) => queue.add(change.key));
+  watches.run(queue);
+  return { taintedNodes: () => Array.from(store.entries(), ([name]) => name) };
 }
 
 /**

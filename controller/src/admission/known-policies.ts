@@ -1,23 +1,17 @@
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { isAutoBound } from '@runtime-enforcer/api/policy/binding';
-import { CLUSTER_WORKLOAD_POLICIES, WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
 import { readObject } from '@runtime-enforcer/kube/read-object';
-import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
-import {
-  type KnownClusterPolicy,
-  readClusterAhead,
-  toKnownClusterPolicy,
-  validPolicies,
-} from '../cluster-policies/known-cluster-policies.ts';
-import { asksToBeImplicit, readAhead, readPolicy, specOf, toPolicy } from '../status/known-policy.ts';
+import { validPolicies, viewClusterPolicies } from '../cluster-policies/known-cluster-policies.ts';
+import { asksToBeImplicit, parseAhead, readPolicy, specOf, toPolicy } from '../status/known-policy.ts';
+import type { Watches } from '../watches.ts';
 
 /** The number of specs that are cached as text. It is limited because tenants choose how many policies exist. */
 const MAX_CACHED_SPECS = 2_000;
@@ -30,8 +24,6 @@ const MAX_CACHED_CHARACTERS = 4_096;
  * `binding.allPods`. It also keeps the small specs of the most recently changed policies, as text.
  */
 export interface KnownPolicies {
-  start(): void;
-  stop(): Promise<void>;
   /** Resolves when the WorkloadPolicies are cached. It does not wait for cluster policies, whose CRD may be missing. */
   readonly synced: Promise<void>;
   /** Returns the valid policies of a namespace that have `binding.namespaceDefault` or `binding.allPods`. */
@@ -78,15 +70,11 @@ function toAutoBinder(object: KubeObject): WorkloadPolicy | undefined {
   return asks ? toPolicy({ ...object, spec: { mode, binding } }) : undefined;
 }
 
-export function createKnownPolicies(options: {
-  readonly client: ApiClient;
-  readonly onError: (error: unknown, waitMs: number) => void;
-  readonly timings?: Partial<ReflectorTimings>;
-}): KnownPolicies {
-  const { client, onError, timings = {} } = options;
+export function createKnownPolicies(client: ApiClient, watches: Watches): KnownPolicies {
   /** The results of `specOf` as JSON, by the policy's key. An entry can outlive its policy. */
   const specs = new Map<string, string>();
-  const store = createObjectStore<CachedPolicy, 'implicit' | 'autoBinder'>({
+  const store = watches.view<CachedPolicy, 'implicit' | 'autoBinder'>({
+    resource: WORKLOAD_POLICIES,
     transform(object) {
       const json = JSON.stringify(specOf(object));
       if (json.length > MAX_CACHED_CHARACTERS) specs.delete(objectKey(object));
@@ -100,33 +88,13 @@ export function createKnownPolicies(options: {
       implicit: ({ implicit }) => (implicit ? [implicit.metadata.namespace] : []),
       autoBinder: ({ autoBinder }) => (autoBinder ? [autoBinder.metadata.namespace] : []),
     },
-  });
-  const clusterStore: ObjectStore<KnownClusterPolicy> = createObjectStore({
-    transform: (object) => toKnownClusterPolicy(object, clusterStore.get(objectKey(object))),
-  });
-  const common = { client, timings, onChange: () => undefined, onError };
-  const watch = createReflector({
-    ...common,
-    resource: WORKLOAD_POLICIES,
-    store,
-    onError(error, waitMs) {
-      // Until the watch is back, a policy could be switched to protect mode unnoticed.
-      specs.clear();
-      onError(error, waitMs);
-    },
     async beforeStore(object) {
-      if (asksToBeImplicit(object)) await readAhead(object);
+      if (asksToBeImplicit(object)) await parseAhead(object);
     },
   });
-  const watches = [
-    watch,
-    createReflector({
-      ...common,
-      resource: CLUSTER_WORKLOAD_POLICIES,
-      store: clusterStore,
-      beforeStore: (object) => readClusterAhead(object, clusterStore.get(objectKey(object))),
-    }),
-  ];
+  // Until the watch is back, a policy could be switched to protect mode unnoticed.
+  store.onError(() => specs.clear());
+  const clusterStore = viewClusterPolicies(watches);
   const implicitIn = (namespace: string) =>
     store.byIndex('implicit', namespace).flatMap(({ implicit }) => implicit ?? []);
 
@@ -147,13 +115,7 @@ export function createKnownPolicies(options: {
   }
 
   return {
-    start() {
-      for (const each of watches) each.start();
-    },
-    async stop() {
-      await Promise.all(watches.map((each) => each.stop()));
-    },
-    synced: watch.synced,
+    synced: store.synced,
     implicitIn,
     autoBinderOf: (namespace, workload) =>
       store

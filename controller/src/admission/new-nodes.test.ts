@@ -9,6 +9,7 @@ import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { SILENT_LOG } from '../testing/silent.ts';
 import { NewNodes } from './new-nodes.ts';
+import { Watches } from '../watches.ts';
 
 const MINUTE_MS = 60_000;
 
@@ -25,14 +26,15 @@ function readyStatus(inMinutes = 0) {
 function createCluster() {
   const api = createMemoryApi();
   const { client } = api;
+  const watches = new Watches({ client, log: SILENT_LOG });
   const nodes = new NewNodes({
+    watches,
     client,
     namespace: 'own',
     agentSelector: 'a=b',
     placement: undefined,
-    log: SILENT_LOG,
   });
-  onTestFinished(() => nodes.stop());
+  onTestFinished(() => watches.stop());
   const awaits = (name: string) => nodes.awaitsAgent(name, new AbortController().signal);
   const join = (name: string, status: object) =>
     client.request({ method: 'POST', path: collectionPath(NODES), body: { metadata: { name }, status } });
@@ -51,7 +53,7 @@ function createCluster() {
     },
     async start() {
       await join('first', {});
-      nodes.start();
+      watches.start();
       await expect.poll(() => awaits('first')).toBe(true);
     },
   };

@@ -4,11 +4,9 @@
 import { type AgentPlacement, findExclusion } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
 import { readListedObject } from '@runtime-enforcer/kube/read-object';
-import { createReflector, type Reflector } from '@runtime-enforcer/kube/reflector';
 import { NODES, PODS } from '@runtime-enforcer/kube/resource-path';
-import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import type { View, Watches } from '../watches.ts';
 
 /**
  * How long pods wait for the agent after a node first became ready. The scheduler prefers an empty node, so without a
@@ -32,65 +30,38 @@ interface KnownNode {
 
 interface NewNodesOptions {
   readonly client: ApiClient;
+  readonly watches: Watches;
   /** The namespace and the label selector of the agents' pods. */
   readonly namespace: string;
   readonly agentSelector: string;
   /** The node selector and affinity of the agents' DaemonSet. If undefined, an agent is expected on every node. */
   readonly placement: AgentPlacement | undefined;
-  readonly log: Logger;
 }
 
 export class NewNodes {
   readonly #options: NewNodesOptions;
-  readonly #nodes: ObjectStore<KnownNode> = createObjectStore({
-    transform: (node) => this.#toKnownNode(node),
-  });
+  readonly #nodes: View<KnownNode>;
   /** The node of each agent pod that is ready. */
-  readonly #readyAgents = createObjectStore<string, 'node'>({
-    transform: toNodeOfReadyPod,
-    indexes: { node: (nodeName) => [nodeName] },
-  });
+  readonly #readyAgents: View<string, 'node'>;
   /** The UIDs of the nodes that have had a ready agent. On such a node, the gate makes containers wait instead. */
   readonly #servedNodes = new Set<string | undefined>();
-  readonly #watches: readonly Reflector[];
-  #areAgentsListed = false;
 
   constructor(options: NewNodesOptions) {
     this.#options = options;
-    const { client, namespace, agentSelector, log } = options;
-    const common = {
-      client,
-      onError: (err: unknown, waitMs: number) =>
-        log.warn({ err, waitMs }, 'watching new nodes and their agents failed; will retry'),
-    };
-    this.#watches = [
-      createReflector({
-        ...common,
-        resource: NODES,
-        store: this.#nodes,
-        onChange: ({ type, key, value }) => {
-          if (type === 'deleted') this.#servedNodes.delete(value.uid);
-          else this.#noteAgentOf(key);
-        },
-      }),
-      createReflector({
-        ...common,
-        resource: PODS,
-        namespace,
-        labelSelector: agentSelector,
-        store: this.#readyAgents,
-        onChange: ({ value: nodeName }) => this.#noteAgentOf(nodeName),
-        onListed: () => void (this.#areAgentsListed = true),
-      }),
-    ];
-  }
-
-  start(): void {
-    for (const watch of this.#watches) watch.start();
-  }
-
-  async stop(): Promise<void> {
-    await Promise.all(this.#watches.map((watch) => watch.stop()));
+    const { watches, namespace, agentSelector } = options;
+    this.#nodes = watches.view({ resource: NODES, transform: (node) => this.#toKnownNode(node) });
+    this.#readyAgents = watches.view<string, 'node'>({
+      resource: PODS,
+      namespace,
+      labelSelector: agentSelector,
+      transform: toNodeOfReadyPod,
+      indexes: { node: (nodeName) => [nodeName] },
+    });
+    this.#nodes.onChange(({ type, key, value }) => {
+      if (type === 'deleted') this.#servedNodes.delete(value.uid);
+      else this.#noteAgentOf(key);
+    });
+    this.#readyAgents.onChange(({ value: nodeName }) => this.#noteAgentOf(nodeName));
   }
 
   /**
@@ -98,7 +69,7 @@ export class NewNodes {
    * @throws ApiError or ConnectionError if the node is not cached and cannot be read
    */
   async awaitsAgent(nodeName: string, signal: AbortSignal): Promise<boolean> {
-    if (!this.#areAgentsListed || this.#hasReadyAgent(nodeName)) return false;
+    if (!this.#readyAgents.isSynced() || this.#hasReadyAgent(nodeName)) return false;
     const node = this.#nodes.get(nodeName) ?? (await this.#read(nodeName, signal));
     if (node?.needsAgent !== true || this.#servedNodes.has(node.uid)) return false;
     const nowMs = Date.now();

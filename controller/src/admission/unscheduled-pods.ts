@@ -8,12 +8,10 @@ import { MANAGED_POLICY_ANNOTATION, POLICY_LABEL } from '@runtime-enforcer/api/r
 import { toOwnedPod, workloadOfPod } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { readListedObject } from '@runtime-enforcer/kube/read-object';
-import { createReflector, type Reflector } from '@runtime-enforcer/kube/reflector';
 import { PODS } from '@runtime-enforcer/kube/resource-path';
-import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { ReviewedTemplate } from './template-policies.ts';
+import type { Watches } from '../watches.ts';
 
 // A tenant chooses how many pods are pending and how large they are, so the cache keeps only the newest small pods.
 const MAX_CACHED_PODS = 2_000;
@@ -29,36 +27,23 @@ export interface UnscheduledPod extends ReviewedTemplate {
 
 interface UnscheduledPodsOptions {
   readonly client: ApiClient;
+  readonly watches: Watches;
   /** The result of `listExemptNamespaces`. */
   readonly exemptNamespaces: readonly string[];
-  readonly log: Logger;
 }
 
 export class UnscheduledPods {
   readonly #options: UnscheduledPodsOptions;
   /** A pod that was bound or deleted stays here until newer pods displace it. */
   readonly #pods = new Map<string, UnscheduledPod>();
-  readonly #watch: Reflector;
 
   constructor(options: UnscheduledPodsOptions) {
     this.#options = options;
-    this.#watch = createReflector({
-      client: options.client,
+    options.watches.view({
       resource: PODS,
       fieldSelector: 'spec.nodeName=',
-      store: createObjectStore({ transform: (object) => this.#remember(object) }),
-      onChange: () => undefined,
-      onError: (err, waitMs) =>
-        options.log.warn({ err, waitMs }, 'watching unscheduled pods failed; will retry'),
+      transform: (object) => this.#remember(object),
     });
-  }
-
-  start(): void {
-    this.#watch.start();
-  }
-
-  async stop(): Promise<void> {
-    await this.#watch.stop();
   }
 
   /**
@@ -76,7 +61,7 @@ export class UnscheduledPods {
     return pod && this.#toUnscheduledPod(pod);
   }
 
-  /** Returns nothing, so that the reflector's own store, which has no limit, stays empty. */
+  /** Returns nothing, so that the view's own store, which has no limit, stays empty. */
   #remember(object: KubeObject): void {
     const pod = this.#toUnscheduledPod(object);
     if (JSON.stringify(pod).length > MAX_CACHED_CHARACTERS) this.#pods.delete(objectKey(object));

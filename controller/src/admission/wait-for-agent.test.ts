@@ -12,6 +12,7 @@ import { SILENT_LOG } from '../testing/silent.ts';
 import { createKnownPolicies } from './known-policies.ts';
 import { UnscheduledPods } from './unscheduled-pods.ts';
 import { createBindingAdmission } from './wait-for-agent.ts';
+import { Watches } from '../watches.ts';
 
 const NAMESPACE = 'shop';
 const USER = { username: 'system:kube-scheduler', uid: '', groups: [], extra: {} };
@@ -21,15 +22,17 @@ function createCluster() {
   const api = createMemoryApi();
   const { client } = api;
   const watchErrors: unknown[] = [];
-  const policies = createKnownPolicies({ client, onError: (error) => watchErrors.push(error) });
-  const pods = new UnscheduledPods({ client, exemptNamespaces: [], log: SILENT_LOG });
+  const watches = new Watches({
+    client,
+    log: { ...SILENT_LOG, warn: (fields: object) => void watchErrors.push(fields) },
+  });
+  const policies = createKnownPolicies(client, watches);
+  const pods = new UnscheduledPods({ client, watches, exemptNamespaces: [] });
   const admit = createBindingAdmission(policies, {
     pods,
     newNodes: { awaitsAgent: () => Promise.resolve(true) },
   });
-  onTestFinished(async () => {
-    await Promise.all([policies.stop(), pods.stop()]);
-  });
+  onTestFinished(() => watches.stop());
 
   function putPolicy(name: string, mode: string, allowed = ['/app'], metadata: object = {}): void {
     api.put(objectPath({ resource: WORKLOAD_POLICIES, namespace: NAMESPACE, name }), {
@@ -68,8 +71,7 @@ function createCluster() {
     putPolicy('protect', 'protect');
     putPolicy('monitor', 'monitor');
     const probe = putPod('probe', 'protect');
-    policies.start();
-    pods.start();
+    watches.start();
     await expect.poll(() => bind(probe)).toEqual({ allowed: false, requests: 0 });
   }
 

@@ -7,7 +7,7 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, NODES, objectPath, PODS, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { LeaderTask } from '../leadership/leadership.ts';
+import type { Task } from '../watches.ts';
 
 const INTERVAL_MS = 30_000;
 /**
@@ -26,7 +26,7 @@ export function createMissingDriverReporter(options: {
   readonly namespace: string;
   readonly agentSelector: string;
   readonly log: Logger;
-}): LeaderTask {
+}): Task {
   const { client, events, namespace, agentSelector, log } = options;
 
   async function report(pod: KubeObject, signal: AbortSignal): Promise<void> {
@@ -61,12 +61,6 @@ export function createMissingDriverReporter(options: {
     },
     onFailure: (_key, err) => log.warn({ err }, 'failed to check pending agents; will retry'),
   });
-  return {
-    name: 'missing CSI driver',
-    start() {
-      queue.start();
-      queue.add(namespace);
-    },
-    stop: async () => await queue.stop(),
-  };
+  queue.add(namespace);
+  return queue;
 }

@@ -11,8 +11,7 @@ import {
   toPolicyCopy,
   toTrialPolicy,
 } from '@runtime-enforcer/api/policy/cluster-policy';
-import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { CLUSTER_WORKLOAD_POLICIES, WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { CLUSTER_WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import {
   type ClusterPolicyStatus,
   clusterPolicyStatus,
@@ -28,22 +27,18 @@ import {
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, ignoreNotFound, ignoreOutdated } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
-import { createReflector, type Reflector } from '@runtime-enforcer/kube/reflector';
 import { collectionPath, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { LeaderTask } from '../leadership/leadership.ts';
 import {
   isCopyOf,
   type KnownClusterPolicy,
   type CachedCopy,
-  readClusterAhead,
-  readCopyAhead,
   toKnownClusterPolicy,
-  toCachedCopy,
   validPolicies,
+  viewClusterPolicies,
+  viewCopies,
 } from './known-cluster-policies.ts';
 import {
   type Call,
@@ -54,6 +49,7 @@ import {
   toKnownNamespace,
   updatePolicyCopy,
 } from './policy-copies.ts';
+import type { View, Watches } from '../watches.ts';
 
 const CONCURRENCY = 16;
 /**
@@ -68,32 +64,27 @@ const STALE_CACHE_MS = 1_000;
 export interface ClusterPolicyLoopOptions {
   /** A client that refuses to write once this process is no longer the leader. */
   readonly client: ApiClient;
+  readonly watches: Watches;
   readonly log: Logger;
   readonly exemptNamespaces: readonly string[];
 }
 
-export class ClusterPolicyLoop implements LeaderTask {
-  readonly name = 'cluster policies';
-
+export class ClusterPolicyLoop {
   readonly #options: ClusterPolicyLoopOptions;
-  readonly #policies: ObjectStore<KnownClusterPolicy> = createObjectStore({
-    transform: (object) => toKnownClusterPolicy(object, this.#policies.get(objectKey(object))),
-  });
-  readonly #namespaces = createObjectStore({ transform: toKnownNamespace });
-  readonly #copies: ObjectStore<CachedCopy, 'namespace'> = createObjectStore<CachedCopy, 'namespace'>({
-    transform: (object) => toCachedCopy(object, this.#copies.get(objectKey(object))),
-    indexes: { namespace: ({ namespace }) => [namespace] },
-  });
+  readonly #policies: View<KnownClusterPolicy>;
+  readonly #namespaces: View<KnownNamespace>;
+  readonly #copies: View<CachedCopy, 'namespace'>;
   /** The error message for each namespace whose last reconcile failed. The cluster policy's status shows it. */
   readonly #failures = new Map<string, string>();
   readonly #namespaceQueue: WorkQueue;
   readonly #statusQueue: WorkQueue;
-  readonly #watches: readonly Reflector[];
-  #isStopped = false;
 
   constructor(options: ClusterPolicyLoopOptions) {
-    const { client, log } = options;
+    const { client, watches, log } = options;
     this.#options = options;
+    this.#policies = viewClusterPolicies(watches);
+    this.#namespaces = watches.view({ resource: NAMESPACES, transform: toKnownNamespace });
+    this.#copies = viewCopies(watches);
     this.#namespaceQueue = createWorkQueue({
       ...RETRIES,
       concurrency: CONCURRENCY,
@@ -114,21 +105,16 @@ export class ClusterPolicyLoop implements LeaderTask {
           'updating the status of the cluster policy failed; will retry',
         ),
     });
-    this.#watches = this.#createWatches();
-  }
-
-  start(): void {
-    for (const watch of this.#watches) watch.start();
-    void Promise.all(this.#watches.map(({ synced }) => synced)).then(() => {
-      if (this.#isStopped) return;
-      this.#namespaceQueue.start();
-      this.#statusQueue.start();
+    this.#policies.onChange((change) => {
+      if (change.type === 'updated' && change.value.policy === change.previous.policy) return;
+      for (const [name] of this.#namespaces.entries()) this.#namespaceQueue.add(name);
     });
-  }
-
-  async stop(): Promise<void> {
-    this.#isStopped = true;
-    await Promise.all([...this.#watches, this.#namespaceQueue, this.#statusQueue].map((each) => each.stop()));
+    this.#namespaces.onChange(({ key }) => this.#namespaceQueue.add(key));
+    this.#copies.onChange(({ value }) => this.#namespaceQueue.add(value.namespace));
+    const views = [this.#policies, this.#namespaces, this.#copies];
+    for (const view of views) view.onChange(() => this.#enqueueStatuses());
+    watches.run(this.#namespaceQueue, ...views);
+    watches.run(this.#statusQueue, ...views);
   }
 
   /** Returns the cluster policies whose spec is valid. */
@@ -141,48 +127,6 @@ export class ClusterPolicyLoop implements LeaderTask {
     return new Map(
       Array.from(this.#policies.entries(), ([name, { object }]) => [name, storedStatus(object)]),
     );
-  }
-
-  #createWatches(): Reflector[] {
-    const { client, log } = this.#options;
-    const onError = (what: string) => (err: unknown, waitMs: number) =>
-      log.warn({ err, waitMs }, `watching ${what} failed; will retry`);
-    return [
-      createReflector({
-        client,
-        resource: CLUSTER_WORKLOAD_POLICIES,
-        store: this.#policies,
-        beforeStore: (object) => readClusterAhead(object, this.#policies.get(objectKey(object))),
-        onChange: (change) => {
-          this.#enqueueStatuses();
-          if (change.type === 'updated' && change.value.policy === change.previous.policy) return;
-          for (const [name] of this.#namespaces.entries()) this.#namespaceQueue.add(name);
-        },
-        onError: onError('cluster policies'),
-      }),
-      createReflector({
-        client,
-        resource: NAMESPACES,
-        store: this.#namespaces,
-        onChange: ({ key }) => {
-          this.#namespaceQueue.add(key);
-          this.#enqueueStatuses();
-        },
-        onError: onError('namespaces'),
-      }),
-      createReflector({
-        client,
-        resource: WORKLOAD_POLICIES,
-        labelSelector: CLUSTER_POLICY_LABEL,
-        store: this.#copies,
-        beforeStore: (object) => readCopyAhead(object, this.#copies.get(objectKey(object))),
-        onChange: ({ value }) => {
-          this.#namespaceQueue.add(value.namespace);
-          this.#enqueueStatuses();
-        },
-        onError: onError('managed policies'),
-      }),
-    ];
   }
 
   #enqueueStatuses(): void {

@@ -12,6 +12,7 @@ import {
 } from '@runtime-enforcer/api/policy/cluster-policy';
 import { pickAuthorAnnotations } from '@runtime-enforcer/api/policy/exceptions/authorship';
 import { CLUSTER_POLICY_LABEL, TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_WORKLOAD_POLICIES, WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -27,7 +28,8 @@ import {
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { isJsonObject, type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
-import { readAhead, statusOf, toPolicy } from '../status/known-policy.ts';
+import { parseAhead, statusOf, toPolicy } from '../status/known-policy.ts';
+import type { View, Watches } from '../watches.ts';
 
 export const NO_BACKUP_LABEL = 'velero.io/exclude-from-backup';
 
@@ -37,6 +39,14 @@ export type KnownClusterPolicy = { readonly object: KubeObject } & Reading;
 type Reading =
   | { readonly policy: ClusterWorkloadPolicy; readonly problem?: undefined }
   | { readonly policy?: undefined; readonly problem: string };
+
+export function viewClusterPolicies(watches: Watches): View<KnownClusterPolicy> {
+  return watches.view({
+    resource: CLUSTER_WORKLOAD_POLICIES,
+    transform: toKnownClusterPolicy,
+    beforeStore: readClusterAhead,
+  });
+}
 
 /**
  * The cluster policies that {@link readClusterAhead} has already parsed, by the object of the watch event.
@@ -48,7 +58,7 @@ const readings = new WeakMap<KubeObject, Reading>();
  * Parses a cluster policy in short steps, so that a large policy does not delay the answers to webhooks. A later call
  * of {@link toKnownClusterPolicy} with the same object uses the result.
  */
-export async function readClusterAhead(object: KubeObject, previous?: KnownClusterPolicy): Promise<void> {
+async function readClusterAhead(object: KubeObject, previous?: KnownClusterPolicy): Promise<void> {
   if (previous !== undefined && versionOf(previous.object) === versionOf(object)) return;
   // An error can be ignored here. `toKnownClusterPolicy` then parses again and throws the same error, and the cache
   // skips this version of the object.
@@ -115,11 +125,16 @@ export interface CachedCopy {
   readonly activeViolationCount: number;
 }
 
-/**
- * Parses a cluster policy's copy in short steps, so that a later {@link toCachedCopy} does not block the event loop.
- */
-export async function readCopyAhead(object: KubeObject, previous?: CachedCopy): Promise<void> {
-  if (previous?.version !== versionOf(object)) await readAhead(object);
+export function viewCopies(watches: Watches): View<CachedCopy, 'namespace'> {
+  const isCopy = ({ metadata }: KubeObject): boolean => metadata.labels?.[CLUSTER_POLICY_LABEL] !== undefined;
+  return watches.view<CachedCopy, 'namespace'>({
+    resource: WORKLOAD_POLICIES,
+    transform: (object, previous) => (isCopy(object) ? toCachedCopy(object, previous) : undefined),
+    indexes: { namespace: ({ namespace }) => [namespace] },
+    async beforeStore(object, previous) {
+      if (isCopy(object) && previous?.version !== versionOf(object)) await parseAhead(object);
+    },
+  });
 }
 
 export function toCachedCopy(object: KubeObject, previous?: CachedCopy): CachedCopy {

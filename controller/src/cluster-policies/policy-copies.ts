@@ -15,13 +15,8 @@ import { isAlreadyExists, ignoreNotFound } from '@runtime-enforcer/kube/api-erro
 import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
-import {
-  isCopyOf,
-  type CachedCopy,
-  NO_BACKUP_LABEL,
-  readCopyAhead,
-  toCachedCopy,
-} from './known-cluster-policies.ts';
+import { parseAhead } from '../status/known-policy.ts';
+import { isCopyOf, type CachedCopy, NO_BACKUP_LABEL, toCachedCopy } from './known-cluster-policies.ts';
 
 /** What a request to the API server needs. Each function that takes it can throw ApiError or ConnectionError. */
 export interface Call {
@@ -105,7 +100,7 @@ export async function updatePolicyCopy(
 }
 
 async function readCopy(object: KubeObject): Promise<CachedCopy> {
-  await readCopyAhead(object);
+  await parseAhead(object);
   return toCachedCopy(object);
 }
 

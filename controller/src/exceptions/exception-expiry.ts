@@ -35,14 +35,13 @@ import { ignoreNotFound } from '@runtime-enforcer/kube/api-error';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { EventSubject } from '@runtime-enforcer/kube/event-series';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore, type StoreChange } from '@runtime-enforcer/kube/object-store';
-import { createReflector } from '@runtime-enforcer/kube/reflector';
+import type { StoreChange } from '@runtime-enforcer/kube/object-store';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { LeaderTask } from '../leadership/leadership.ts';
 import { findTemporaryChanges } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
+import type { Watches } from '../watches.ts';
 
 /**
  * The longest wait before a policy's exceptions are checked again. It limits the delay after a jump of the clock, and
@@ -60,6 +59,7 @@ const POINTER = TEMPORARY_EXCEPTIONS_KEY.replace('/', '~1');
 export interface ExpiryOptions {
   /** A client that refuses to write once this process is no longer the leader. */
   readonly client: ApiClient;
+  readonly watches: Watches;
   /**
    * The recorder of Events about exceptions. It must not be shared with the Events about violations: a recorder limits
    * the rate of Events for each object, and a burst of violations would use up that limit.
@@ -71,7 +71,7 @@ export interface ExpiryOptions {
 /** The cached fields of a policy or a cluster policy that has temporary exceptions. */
 interface Holder {
   readonly subject: EventSubject;
-  readonly digest: string | undefined;
+  readonly digest: string;
   readonly exceptions: readonly PolicyException[];
   readonly problem: string | undefined;
   readonly grantedBy: string | undefined;
@@ -79,9 +79,15 @@ interface Holder {
   readonly characters: number;
 }
 
-export function createExceptionExpiry({ client, events, log }: ExpiryOptions): LeaderTask {
-  const policies = createObjectStore({ transform: toHolder });
-  const clusterPolicies = createObjectStore({ transform: toHolder });
+export function addExceptionExpiry({ client, watches, events, log }: ExpiryOptions): void {
+  const clusterPolicies = watches.view({ resource: CLUSTER_WORKLOAD_POLICIES, transform: toHolder });
+  const policies = watches.view({
+    resource: WORKLOAD_POLICIES,
+    // The copies of cluster policies are left out. An ended exception is removed from the cluster policy, and the
+    // copies are then updated from it.
+    transform: (object) =>
+      object.metadata.labels?.[CLUSTER_POLICY_LABEL] === undefined ? toHolder(object) : undefined,
+  });
 
   const queue = createWorkQueue({
     maxFailures: Infinity,
@@ -106,7 +112,7 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
     }
     const previous = change.type === 'updated' ? change.previous : undefined;
     // Most updates of a policy change only its status, and leave the temporary exceptions as they are.
-    if (previous?.digest === value.digest && previous?.problem === value.problem) return;
+    if (previous?.digest === value.digest && previous.problem === value.problem) return;
     recordGranted(value, previous?.exceptions ?? []);
     if (previous !== undefined) recordRemoved(previous, value.exceptions);
     if (value.problem !== undefined) {
@@ -163,38 +169,15 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
     }
   }
 
-  const common = {
-    client,
-    onChange,
-    // The copies of cluster policies are not watched. An ended exception is removed from the cluster policy, and the
-    // copies are then updated from it.
-    labelSelector: `${TEMPORARY_EXCEPTIONS_KEY},!${CLUSTER_POLICY_LABEL}`,
-    onError: (err: unknown, waitMs: number) =>
-      log.warn({ err, waitMs }, 'watching temporary exceptions failed; will retry'),
-  };
-  const parts = [
-    createReflector({ ...common, resource: WORKLOAD_POLICIES, store: policies }),
-    createReflector({
-      ...common,
-      resource: CLUSTER_WORKLOAD_POLICIES,
-      labelSelector: TEMPORARY_EXCEPTIONS_KEY,
-      store: clusterPolicies,
-    }),
-    queue,
-  ];
-  return {
-    name: 'exception expiry',
-    start() {
-      for (const part of parts) part.start();
-    },
-    async stop() {
-      await Promise.all(parts.map((part) => part.stop()));
-    },
-  };
+  policies.onChange(onChange);
+  clusterPolicies.onChange(onChange);
+  watches.run(queue);
 }
 
-function toHolder({ metadata }: KubeObject): Holder {
+function toHolder({ metadata }: KubeObject): Holder | undefined {
   const { name, namespace, uid = '', labels, annotations } = metadata;
+  const digest = labels?.[TEMPORARY_EXCEPTIONS_KEY];
+  if (digest === undefined) return undefined;
   const { exceptions, problem } = readStoredExceptions(metadata);
   const named = { apiVersion: API_VERSION, name, uid };
   return {
@@ -202,7 +185,7 @@ function toHolder({ metadata }: KubeObject): Holder {
       namespace === undefined
         ? { ...named, kind: CLUSTER_WORKLOAD_POLICY_KIND }
         : { ...named, kind: WORKLOAD_POLICY_KIND, namespace },
-    digest: labels?.[TEMPORARY_EXCEPTIONS_KEY],
+    digest,
     exceptions,
     problem,
     grantedBy: annotations?.[GRANTED_BY_ANNOTATION],

@@ -4,6 +4,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createLeaseElector, type LeaseTimings } from '@runtime-enforcer/kube/lease-elector';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createLeaderClient } from './leader-client.ts';
+import type { Task } from '../watches.ts';
 
 /**
  * The name of the lease. It must stay the same in all releases, or an old and a new controller would both lead during
@@ -24,7 +25,9 @@ export interface LeadershipOptions {
    * Creates the leader's tasks each time this process becomes the leader. Writes through `client` fail once the process
    * has lost the leadership.
    */
-  readonly tasks: (client: ApiClient) => readonly LeaderTask[];
+  readonly createTasks: (client: ApiClient) => Task;
+  /** Called just before the leader's tasks are stopped. */
+  readonly onStopping: () => void;
   readonly log: Logger;
 }
 
@@ -36,13 +39,13 @@ export interface Leadership {
 }
 
 export function createLeadership(options: LeadershipOptions): Leadership {
-  const { client, namespace, identity, timings, tasks, log } = options;
+  const { client, namespace, identity, timings, createTasks, onStopping, log } = options;
   /**
    * The end of a chain of promises that runs each start and stop of the leader's tasks in turn. The chain ensures that
    * the old tasks have ended before new tasks start.
    */
   let tail: Promise<void> = Promise.resolve();
-  let running: readonly LeaderTask[] = [];
+  let running: Task | undefined;
   let isStopping = false;
   /** Whether this process leads because the election is turned off. */
   let isAlone = false;
@@ -65,26 +68,19 @@ export function createLeadership(options: LeadershipOptions): Leadership {
     tail = tail.then(() => {
       if (!isCurrent() || isStopping) return;
       log.info({ identity }, 'started leading');
-      running = tasks(createLeaderClient(client, isLeader));
-      for (const task of running) task.start();
+      running = createTasks(createLeaderClient(client, isLeader));
+      running.start();
     });
   }
 
   function end(reason: string): void {
     tail = tail.then(async () => {
-      const ended = running;
-      running = [];
-      if (ended.length > 0) log.info({ identity, reason }, 'stopped leading');
-      await Promise.all(ended.map(stopTask));
+      if (running === undefined) return;
+      log.info({ identity, reason }, 'stopped leading');
+      onStopping();
+      await running.stop();
+      running = undefined;
     });
-  }
-
-  async function stopTask(task: LeaderTask): Promise<void> {
-    try {
-      await task.stop();
-    } catch (err) {
-      log.error({ err, task: task.name }, 'a task of the leader did not stop cleanly');
-    }
   }
 
   return {
@@ -107,12 +103,4 @@ export function createLeadership(options: LeadershipOptions): Leadership {
     },
     isLeader,
   };
-}
-
-/** A task that runs only on the leader. It is created anew each time this process becomes the leader. */
-export interface LeaderTask {
-  readonly name: string;
-  start(): void;
-  /** Stops the task, and resolves when it has ended. */
-  stop(): Promise<void>;
 }

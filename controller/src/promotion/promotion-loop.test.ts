@@ -5,6 +5,7 @@ import {
   PROMOTED_FROM_LABEL,
   POLICY_NAME_ANNOTATION,
 } from '@runtime-enforcer/api/resources/api-names';
+import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
 import type { ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { ApiError, ConnectionError } from '@runtime-enforcer/kube/api-error';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -14,19 +15,17 @@ import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { createEventCollector, SILENT_LOG } from '../testing/silent.ts';
 import { createPromotion, type Promotion } from './promotion-loop.ts';
 import { conditionsOf } from './proposal-summary.ts';
+import { Watches } from '../watches.ts';
 
 const ROOT = '/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/shop';
 const PROPOSALS = `${ROOT}/workloadpolicyproposals`;
 const POLICIES = `${ROOT}/workloadpolicies`;
 const RULES = { app: { executables: { allowed: ['/bin/ls', String.raw`/opt/\xff`] } }, init: {} };
-const FAST = {
-  timings: { backOff: { baseMs: 1, maxMs: 5, jitter: 0 } },
-  backOff: { baseMs: 1, maxMs: 5, jitter: 0 },
-};
+const backOff = { baseMs: 1, maxMs: 5, jitter: 0 };
 
-const running: Promotion[] = [];
+const running: Watches[] = [];
 afterEach(async () => {
-  await Promise.all(running.splice(0).map(async (promotion) => await promotion.stop()));
+  await Promise.all(running.splice(0).map(async (watches) => await watches.stop()));
 });
 
 function world() {
@@ -45,10 +44,18 @@ function world() {
     /** Errors thrown by promotion steps. */
     errors,
     start: (client = api.client) => {
-      const promotion = createPromotion({ client, events: events.recorder, log, ...FAST });
-      running.push(promotion);
-      promotion.start();
-      return promotion;
+      const watches = new Watches({ client, log, timings: { backOff } });
+      const promotion = createPromotion({ client, watches, events: events.recorder, log, backOff });
+      const views = [WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS].map((resource) =>
+        watches.view({ resource, transform: () => undefined }),
+      );
+      running.push(watches);
+      watches.start();
+      return {
+        ...promotion,
+        stop: () => watches.stop(),
+        synced: Promise.all(views.map(({ synced }) => synced)),
+      };
     },
     propose: (name: string, promote?: string, fields: object = {}) =>
       api.put(`${PROPOSALS}/${name}`, {

@@ -11,11 +11,8 @@ import {
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { BackOffSettings } from '@runtime-enforcer/api/base/back-off';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
-import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { LeaderTask } from '../leadership/leadership.ts';
 import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
 import { type PromotionOutcome, type PromotionResult, promotionStep } from './promotion-step.ts';
 import {
@@ -26,6 +23,7 @@ import {
   policyKeys,
   proposalKeys,
 } from './proposal-summary.ts';
+import type { Watches } from '../watches.ts';
 
 const CONCURRENCY = 4;
 /** A failed promotion is retried without limit, so that it also completes after a long outage of the API server. */
@@ -35,16 +33,14 @@ const BACK_OFF: BackOffSettings = { baseMs: 20, maxMs: 60_000, jitter: 0.5 };
 export interface PromotionOptions {
   /** A client that refuses to write once this process is no longer the leader. */
   readonly client: ApiClient;
+  readonly watches: Watches;
   readonly events: EventRecorder;
   readonly log: Logger;
   readonly observe?: (outcome: PromotionOutcome | 'error', durationMs: number) => void;
-  readonly timings?: Partial<ReflectorTimings>;
   readonly backOff?: BackOffSettings;
 }
 
-export interface Promotion extends LeaderTask {
-  /** Resolves when the caches of proposals and policies are synced. */
-  readonly synced: Promise<void>;
+export interface Promotion {
   depth(): number;
 }
 
@@ -53,12 +49,14 @@ interface Refusal extends Pick<ProposalSummary, 'uid' | 'generation' | 'promote'
 }
 
 export function createPromotion(options: PromotionOptions): Promotion {
-  const { client, events, log, observe, timings = {}, backOff = BACK_OFF } = options;
-  const proposals = createObjectStore<ProposalSummary, 'policy'>({
+  const { client, watches, events, log, observe, backOff = BACK_OFF } = options;
+  const proposals = watches.view<ProposalSummary, 'policy'>({
+    resource: WORKLOAD_POLICY_PROPOSALS,
     transform: summarizeProposal,
     indexes: { policy: proposalKeys },
   });
-  const policies = createObjectStore<PolicySummary, 'madeFrom'>({
+  const policies = watches.view<PolicySummary, 'madeFrom'>({
+    resource: WORKLOAD_POLICIES,
     transform: summarizePolicy,
     indexes: {
       madeFrom: ({ namespace, promotedFrom }) =>
@@ -144,50 +142,17 @@ export function createPromotion(options: PromotionOptions): Promotion {
     }
   }
 
-  const onError = (what: string) => (err: unknown, waitMs: number) =>
-    log.warn({ err, waitMs }, `watching ${what} failed; will retry`);
-  const proposalWatch = createReflector({
-    client,
-    resource: WORKLOAD_POLICY_PROPOSALS,
-    store: proposals,
-    timings,
-    onChange: ({ key }) => queue.add(key),
-    onError: onError('proposals'),
+  proposals.onChange(({ key }) => queue.add(key));
+  policies.onChange((change) => {
+    // Otherwise each write of a policy's status would cost two requests for a proposal that the policy does not cover.
+    if (change.type === 'updated' && isDeepStrictEqual(change.value, change.previous)) return;
+    const keys = policyKeys(change.value);
+    if (change.type === 'updated') keys.push(...policyKeys(change.previous));
+    for (const { namespace, name } of keys.flatMap((key) => proposals.byIndex('policy', key)))
+      queue.add(`${namespace}/${name}`);
   });
-  const policyWatch = createReflector({
-    client,
-    resource: WORKLOAD_POLICIES,
-    store: policies,
-    timings,
-    onChange: (change) => {
-      // Otherwise each write of a policy's status would cost two requests for a proposal that the policy does not cover.
-      if (change.type === 'updated' && isDeepStrictEqual(change.value, change.previous)) return;
-      const keys = policyKeys(change.value);
-      if (change.type === 'updated') keys.push(...policyKeys(change.previous));
-      for (const { namespace, name } of keys.flatMap((key) => proposals.byIndex('policy', key)))
-        queue.add(`${namespace}/${name}`);
-    },
-    onError: onError('policies'),
-  });
-  const synced = Promise.all([proposalWatch.synced, policyWatch.synced]).then(() => undefined);
-  let isStopped = false;
-
-  return {
-    name: 'promotion',
-    start() {
-      proposalWatch.start();
-      policyWatch.start();
-      // Promotion starts only when the policies are cached as well as the proposals. Only a label on the policy shows
-      // that a proposal was already promoted, so an earlier start could try to promote it again.
-      void synced.then(() => {
-        if (!isStopped) queue.start();
-      });
-    },
-    async stop() {
-      isStopped = true;
-      await Promise.all([proposalWatch.stop(), policyWatch.stop(), queue.stop()]);
-    },
-    synced,
-    depth: () => queue.depth().waiting + queue.depth().running,
-  };
+  // Promotion starts only when the policies are cached as well as the proposals. Only a label on the policy shows that
+  // a proposal was already promoted, so an earlier start could try to promote it again.
+  watches.run(queue, proposals, policies);
+  return { depth: () => queue.depth().waiting + queue.depth().running };
 }

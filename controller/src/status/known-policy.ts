@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { acknowledgementRequests, type AcknowledgementRequest } from './merging/acknowledgement.ts';
 import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
-import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
 import { pickAuthorAnnotations } from '@runtime-enforcer/api/policy/exceptions/authorship';
 import { digestInSteps } from '@runtime-enforcer/api/policy/policy-digest';
 import type { SpecReading } from './merging/merge-status.ts';
@@ -60,19 +60,25 @@ export interface KnownPolicy {
 type ReadSpec = Pick<KnownPolicy, 'reading' | 'policy' | 'digest' | 'narrowings'>;
 
 /**
- * The specs that {@link readAhead} has already parsed, by the object of the watch event. {@link toKnownPolicy} and
- * {@link toPolicy} look here first, so that they need not parse the spec again.
+ * The results of {@link parseAhead} and {@link readAhead}, by the object of the watch event. Every view of the watch
+ * receives the same object, so its spec is parsed only once.
  */
+const parsedSpecs = new WeakMap<KubeObject, Parsed<WorkloadPolicy>>();
 const readSpecs = new WeakMap<KubeObject, ReadSpec>();
 
 /**
  * Parses the spec of a policy in short steps, so that a large policy does not delay the answers to webhooks. A later
- * call of {@link toKnownPolicy} or {@link toPolicy} with the same object uses the result.
+ * call of {@link toPolicy} with the same object uses the result.
  */
+export async function parseAhead(object: KubeObject): Promise<void> {
+  // An error can be ignored here. `toPolicy` then parses the spec again and throws the same error, and the cache skips
+  // this version of the object.
+  await runInSlices(parseSpec(object)).catch(() => undefined);
+}
+
+/** Like {@link parseAhead}, but also prepares what {@link toKnownPolicy} computes from the spec. */
 export async function readAhead(object: KubeObject, previous?: KnownPolicy): Promise<void> {
   if (previous !== undefined && hasSameSpec(previous, object)) return;
-  // An error can be ignored here. `toKnownPolicy` then parses the spec again and throws the same error, and the cache
-  // skips this version of the object.
   const read = await runInSlices(readSpec(object, previous)).catch(() => undefined);
   if (read !== undefined) readSpecs.set(object, read);
 }
@@ -113,8 +119,14 @@ function toPreviousVersion(
   return differsOnlyInExceptions(spec, next.spec) ? { spec, digest: known.digest } : undefined;
 }
 
+function* parseSpec(object: KubeObject): Steps<Parsed<WorkloadPolicy>> {
+  const parsed = parsedSpecs.get(object) ?? (yield* parsePolicyInSteps(specOf(object)));
+  parsedSpecs.set(object, parsed);
+  return parsed;
+}
+
 function* readSpec(object: KubeObject, previous: KnownPolicy | undefined): Steps<ReadSpec> {
-  const parsed = yield* parsePolicyInSteps(specOf(object));
+  const parsed = yield* parseSpec(object);
   if (parsed.ok) {
     const { spec } = parsed.value;
     const digest = yield* digestInSteps(spec);
@@ -140,7 +152,7 @@ function* findNarrowings(
     return addLosses(previous.narrowings, yield* findLossesOfEdit(previous.policy?.spec, policy.spec, now));
   // The cache has no previous version of this policy to compare with. If the status describes an older spec, there was
   // an edit that this controller did not see, so that edit is assumed to have made the policy stricter. Only two fields
-  // of the status are parsed, to save time: the webhooks' cache runs this code after every write of a status.
+  // of the status are parsed, to save time.
   const { observedGeneration, observedTemporaryExceptions } = isJsonObject(object['status'])
     ? object['status']
     : {};
@@ -163,9 +175,7 @@ export function storedPods({ status }: KubeObject): unknown {
 
 /** Parses a policy without its status. Returns undefined if the spec is invalid. */
 export function toPolicy(object: KubeObject): WorkloadPolicy | undefined {
-  const read = readSpecs.get(object);
-  if (read !== undefined) return read.policy;
-  const parsed = parseWorkloadPolicy(specOf(object));
+  const parsed = parsedSpecs.get(object) ?? parseWorkloadPolicy(specOf(object));
   return parsed.ok ? parsed.value : undefined;
 }
 

@@ -12,6 +12,7 @@ import {
   summarizePolicies,
 } from '@runtime-enforcer/api/policy/applied-policies';
 import { type ImplicitRole, rolesOf, selectedKeys } from '@runtime-enforcer/api/policy/policy-digest';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { mayHaveApplied } from '@runtime-enforcer/api/status/nodes/confirmation';
@@ -19,23 +20,35 @@ import type { StatusInput } from './merging/merge-status.ts';
 import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 import type { ViolatedPolicy } from './pods/workload-reports.ts';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
-import { asksToBeImplicit, type KnownPolicy, statusOf, storedPods, toKnownPolicy } from './known-policy.ts';
+import {
+  asksToBeImplicit,
+  type KnownPolicy,
+  readAhead,
+  statusOf,
+  storedPods,
+  toKnownPolicy,
+} from './known-policy.ts';
 import type { IndexedPod, PodIndex } from './pods/pod-index.ts';
+import type { View, Watches } from '../watches.ts';
 
 type PolicyIndex = 'implicit' | 'namespace';
 
 export class PolicyCache {
-  readonly store: ObjectStore<KnownPolicy, PolicyIndex> = createObjectStore<KnownPolicy, PolicyIndex>({
-    transform: (object) => toKnownPolicy(object, this.store.get(objectKey(object))),
-    indexes: {
-      namespace: ({ object }) => [object.metadata.namespace ?? ''],
-      implicit: ({ object }) => (asksToBeImplicit(object) ? [object.metadata.namespace ?? ''] : []),
-    },
-  });
-
+  readonly store: View<KnownPolicy, PolicyIndex>;
   /** For each namespace, the policies that are in effect through `binding.namespaceDefault` or `binding.allPods`. */
   readonly #selections = new Map<string, NamespacePolicies>();
+
+  constructor(watches: Watches) {
+    this.store = watches.view<KnownPolicy, PolicyIndex>({
+      resource: WORKLOAD_POLICIES,
+      transform: toKnownPolicy,
+      beforeStore: readAhead,
+      indexes: {
+        namespace: ({ object }) => [object.metadata.namespace ?? ''],
+        implicit: ({ object }) => (asksToBeImplicit(object) ? [object.metadata.namespace ?? ''] : []),
+      },
+    });
+  }
 
   /**
    * Works out again which policies of a namespace apply to pods that do not name them. Call it after each change of a

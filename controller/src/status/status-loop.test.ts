@@ -540,7 +540,7 @@ it('counts every violation once across restarts and failed writes', async () => 
         throw new Error('lost');
       };
       const truth = new Map<string, number>();
-      let loop = cluster.start();
+      cluster.start();
       const nameOf = (node: number): string => nodes[node] ?? '';
       const isStored = (node: string): boolean =>
         cluster
@@ -575,9 +575,9 @@ it('counts every violation once across restarts and failed writes', async () => 
             break;
           case 'controllerDies':
             failing.isDead = true;
-            await loop.stop();
+            await cluster.stop();
             failing.isDead = false;
-            loop = cluster.start();
+            cluster.start();
             break;
           case 'agentRestarts':
             await storeAll();

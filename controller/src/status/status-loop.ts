@@ -11,7 +11,6 @@ import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RepeatFilter } from '@runtime-enforcer/api/base/repeat-filter';
 import type { AgentPlacement, ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
-import type { Reflector, ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import {
   createAgentClient,
@@ -19,7 +18,6 @@ import {
   type AgentClientOptions,
 } from '@runtime-enforcer/rpc/agent-client';
 import { createPolicyEntryPool } from '@runtime-enforcer/rpc/policy-entry-pool';
-import type { LeaderTask } from '../leadership/leadership.ts';
 import { createAgentFleet } from './agents/agent-fleet.ts';
 import type { AgentStream } from './agents/agent-stream.ts';
 import { createCacheCompleteness } from './agents/entry-validation.ts';
@@ -34,6 +32,7 @@ import { createReportWriter, type ReportSettings, type ReportWriter } from './wr
 import type { StatusGauges } from './metrics/status-metrics.ts';
 import { createWorkloadIndex, type WorkloadIndex } from './pods/workload-index.ts';
 import type { StatusContext, StatusSettings } from './writing/status-writer.ts';
+import type { Task } from '../watches.ts';
 
 /** The longest time for which a new leader waits for the first reports of all agents, before it writes statuses. */
 const FIRST_REPORTS_MS = 30_000;
@@ -67,13 +66,11 @@ export interface StatusLoopOptions extends StatusSettings {
   readonly certificates?: AgentClientOptions['certificates'] | undefined;
   /** The settings for OpenReports reports. Without them, no reports are written. */
   readonly reports?: ReportSettings | undefined;
-  readonly timings?: Partial<ReflectorTimings>;
   /** Replaces the gRPC connection to an agent in tests. */
   readonly connect?: (pod: AgentPod, address: string) => AgentClient;
 }
 
-export class StatusLoop implements LeaderTask {
-  readonly name = 'status';
+export class StatusLoop implements Task {
   readonly #options: StatusLoopOptions;
   readonly #context: StatusContext;
   readonly #policies: PolicyReconciler;
@@ -87,10 +84,11 @@ export class StatusLoop implements LeaderTask {
   readonly #changedExclusions = new Set<string>();
   /** Whether a change since `#nodeChangeQueue` last ran can affect every status, such as an agent that went down. */
   #areAllPoliciesAffected = false;
+  readonly #running = Promise.withResolvers<undefined>();
   #state: 'starting' | 'running' | 'stopped' = 'starting';
 
   constructor(options: StatusLoopOptions) {
-    const { client, log, intervalMs, reports } = options;
+    const { client, watches, log, intervalMs, reports } = options;
     const onChange = (namespace: string): void => this.#onNamespaceChange(namespace);
     this.#options = options;
     this.#context = this.#createContext();
@@ -103,6 +101,8 @@ export class StatusLoop implements LeaderTask {
       this.#reportWriter = createReportWriter({
         ...reports,
         client,
+        watches,
+        synced: this.#running.promise,
         log,
         intervalMs,
         policiesIn,
@@ -113,19 +113,23 @@ export class StatusLoop implements LeaderTask {
       process: () => this.#enqueueAffectedPolicies(),
       onFailure: (_, err) => log.error({ err }, 'scheduling status updates failed; will retry'),
     });
+    const { pods, completeness } = this.#context;
+    for (const view of [this.#policies.cache.store, this.#proposals.store, pods])
+      view.onError((retryMs) => completeness.watchFailed(retryMs));
+    // The agents are connected only after all policies are cached. Each agent reports one hash over all its policies,
+    // and the controller cannot recognize that hash while a policy is missing from its cache.
+    watches.run(this.#context.fleet, this.#policies.cache.store);
+    watches.run(this, this.#policies.cache.store, this.#proposals.store, pods);
   }
 
   start(): void {
-    for (const watch of [...this.#watches(), this.#context.exclusions]) watch.start();
     void this.#startWriting();
   }
 
   async stop(): Promise<void> {
-    const { fleet, exclusions } = this.#context;
     this.#state = 'stopped';
     for (const timer of this.#timers) clearInterval(timer);
     await Promise.all(this.#queues().map((queue) => queue.stop()));
-    await Promise.all([...this.#watches(), fleet, exclusions].map((watch) => watch.stop()));
   }
 
   /** Returns the connection to the agent that reports for a node. */
@@ -152,7 +156,7 @@ export class StatusLoop implements LeaderTask {
       knownPolicies: () => (this.#state === 'running' ? Array.from(cache.store.values()) : undefined),
       activeViolations: () =>
         Array.from(cache.store.entries(), ([key, { object }]) => [key, statusOf(object).violations.length]),
-      workloads: this.#workloads.counts,
+      workloads: async () => (this.#state === 'running' ? await this.#workloads.counts() : new Map()),
       policies: () => Array.from(pods.namespaces()).flatMap((namespace) => cache.policiesIn(namespace)),
       cronJobExists: async (namespace, name, signal) => {
         const path = objectPath({ resource: builtInType('CronJob'), namespace, name });
@@ -166,23 +170,12 @@ export class StatusLoop implements LeaderTask {
 
   /** Creates the parts that read agents, nodes and pods. They call none of their handlers before they are started. */
   #createContext(): StatusContext {
-    const {
-      client,
-      log,
-      events,
-      namespace,
-      intervalMs,
-      metrics,
-      emit,
-      sessionsOf,
-      timings = {},
-    } = this.#options;
+    const { client, watches, log, namespace } = this.#options;
     const completeness = createCacheCompleteness();
     const policyReports = createPolicyReports();
     const onRejected = this.#onRejected.bind(this);
-    const onWatchError = this.#onWatchError.bind(this);
     const fleet = createAgentFleet({
-      client,
+      watches,
       namespace,
       selector: this.#options.agentSelector,
       connect: this.#options.connect ?? createConnector(this.#options),
@@ -195,12 +188,9 @@ export class StatusLoop implements LeaderTask {
       reports: policyReports,
       onChange: (what) => this.#onNodeChange(what),
       log,
-      timings,
     });
     const exclusions = new NodeExclusions({
-      client,
-      log,
-      timings,
+      watches,
       placement: this.#options.agentPlacement,
       hasAgentPod: (nodeName) => fleet.nodes().byName.has(nodeName),
       onChange: (nodeName) => this.#onExclusionChange(nodeName),
@@ -208,34 +198,22 @@ export class StatusLoop implements LeaderTask {
     });
     const pods = createPodIndex({
       client,
-      timings,
+      watches,
       productNamespace: namespace,
       onChange: (pod) => this.#onPodChange(pod),
       onOwnerRead: (changed) => this.#onNamespaceChange(changed),
       onOwnerError: (err, retryMs) => log.warn({ err, retryMs }, "failed to read a pod's owner; will retry"),
-      onWatchError: (error, retryMs) => onWatchError('pods', error, retryMs),
     });
-    const settings = { client, log, events, intervalMs, metrics, emit, sessionsOf, timings };
-    return { ...settings, fleet, exclusions, policyReports, pods, completeness, onRejected, onWatchError };
+    return { ...this.#options, fleet, exclusions, policyReports, pods, completeness, onRejected };
   }
 
-  #watches(): Pick<Reflector, 'start' | 'stop' | 'synced'>[] {
-    return [this.#policies.writer.watch, this.#proposals.watch, this.#context.pods];
-  }
-
-  #queues(): Pick<WorkQueue, 'start' | 'stop'>[] {
+  #queues(): Task[] {
     const { writer, podCountQueue, earlyWrites } = this.#policies;
-    const others = [this.#proposals.queue, this.#nodeChangeQueue, this.#workloads, this.#reportWriter];
-    return [writer.queue, podCountQueue, earlyWrites, ...others].filter((queue) => queue !== undefined);
+    return [writer.queue, podCountQueue, earlyWrites, this.#proposals.queue, this.#nodeChangeQueue];
   }
 
   async #startWriting(): Promise<void> {
     const { fleet, exclusions, policyReports, intervalMs } = this.#context;
-    // The agents are connected only after all policies are cached. Each agent reports one hash over all its policies,
-    // and the controller cannot recognize that hash while a policy is missing from its cache.
-    await this.#policies.writer.watch.synced;
-    if (this.#state !== 'stopped') fleet.start();
-    await Promise.all([...this.#watches(), fleet].map(({ synced }) => synced));
     // The loop waits, for a limited time, until every agent has reported once and the nodes are listed. A status that
     // is written earlier would list a node as lacking an agent, only because the node's agent or labels have not been
     // read yet.
@@ -246,6 +224,7 @@ export class StatusLoop implements LeaderTask {
     this.#state = 'running';
     policyReports.takeChanged();
     for (const queue of this.#queues()) queue.start();
+    this.#running.resolve(undefined);
     const acknowledgeMs = Math.min(intervalMs, MAX_ACKNOWLEDGE_INTERVAL_MS);
     this.#timers.push(setInterval(() => fleet.acknowledge(), acknowledgeMs));
     this.#timers.push(setInterval(() => this.#expire(), EXPIRY_INTERVAL_MS));
@@ -291,11 +270,6 @@ export class StatusLoop implements LeaderTask {
     this.#options.metrics?.rejected(refusal, entries);
     if (this.#rejectionRepeats.admit(`${node}/${refusal}`, performance.now()) === undefined) return;
     this.#options.log.warn({ node, refusal, entries, ...fields }, 'entries of an agent were rejected');
-  }
-
-  #onWatchError(resource: string, err: unknown, waitMs: number): void {
-    this.#context.completeness.watchFailed(waitMs);
-    this.#options.log.warn({ err, waitMs }, `watching ${resource} failed; will retry`);
   }
 
   #countPending(): number {

@@ -8,6 +8,7 @@ import { statusOf } from '../status/known-policy.ts';
 import { StatusLoop } from '../status/status-loop.ts';
 import { type FakeAgent, createFakeAgent } from './fake-agent.ts';
 import { createEventCollector, SILENT_LOG } from './silent.ts';
+import { Watches } from '../watches.ts';
 
 export const INTERVAL_MS = 10;
 export const POLICIES = '/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/shop/workloadpolicies';
@@ -20,7 +21,7 @@ export function createCluster(nodeNames: readonly string[], agentPlacement?: str
   const agents = new Map<string, FakeAgent>();
   const events = createEventCollector();
   const emitted: ExportedEvent[] = [];
-  const loops = new Set<StatusLoop>();
+  const terms = new Set<Watches>();
   /** Outcomes of policy reconciles. */
   const outcomes: string[] = [];
   const putAgent = (nodeName: string, metadata: object = {}): FakeAgent => {
@@ -49,7 +50,11 @@ export function createCluster(nodeNames: readonly string[], agentPlacement?: str
       return agent;
     },
     start(intervalMs = INTERVAL_MS, log = SILENT_LOG): StatusLoop {
+      // The fake server sends no bookmarks. A watch that ends waits in real time, which the fake clock outruns.
+      const timings = { backOff: { baseMs: 1, maxMs: 2, jitter: 0 }, silenceMs: 3_600_000 };
+      const watches = new Watches({ client: api.client, log, timings });
       const loop = new StatusLoop({
+        watches,
         client: api.client,
         events: events.recorder,
         log,
@@ -65,20 +70,19 @@ export function createCluster(nodeNames: readonly string[], agentPlacement?: str
           merged: () => undefined,
           rejected: () => undefined,
         },
-        // The fake server sends no bookmarks. A watch that ends waits in real time, which the fake clock outruns.
-        timings: { backOff: { baseMs: 1, maxMs: 2, jitter: 0 }, silenceMs: 3_600_000 },
         connect: ({ nodeName }) => {
           const agent = agents.get(nodeName);
           if (agent === undefined) throw new Error(`there is no node ${nodeName}`);
           return agent.connect();
         },
       });
-      loops.add(loop);
-      loop.start();
+      terms.add(watches);
+      watches.start();
       return loop;
     },
     async stop() {
-      await Promise.all([...loops].map(async (loop) => await loop.stop()));
+      await Promise.all(terms.values().map(async (watches) => await watches.stop()));
+      terms.clear();
     },
     status: (name = 'web'): WorkloadPolicyStatus =>
       statusOf(api.get(`${POLICIES}/${name}`) ?? { metadata: { name } }),

@@ -31,7 +31,7 @@ async function reflect(answer: (request: FakeRequest, watches: number) => void, 
   server = fake;
   const changes: string[] = [];
   const store: ObjectStore<KubeObject> = createObjectStore<KubeObject>({ transform: withoutManagedFields });
-  const mine = createReflector<KubeObject>({
+  const mine = createReflector({
     client: fake.client,
     resource: THINGS,
     store,
@@ -99,7 +99,7 @@ describe('objects of a streaming list', () => {
       },
       onRefused: ({ metadata: { name } }) => refused.push(name),
     });
-    const mine = createReflector<string>({
+    const mine = createReflector({
       client: fake.client,
       resource: THINGS,
       store,

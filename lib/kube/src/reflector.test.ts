@@ -7,7 +7,7 @@ import {
   startFakeApiServer,
 } from './testing/fake-api-server.ts';
 import { type KubeObject, withoutManagedFields } from './kube-object.ts';
-import { createObjectStore, type StoreChange } from './object-store.ts';
+import { createObjectStore, type PreparedObject, type StoreChange } from './object-store.ts';
 import {
   type Reflector,
   type ReflectorOptions,
@@ -32,7 +32,7 @@ afterEach(async () => {
 
 async function reflect(
   answer: (request: FakeRequest, watches: number) => void,
-  options: Partial<ReflectorOptions<KubeObject, never>> = {},
+  options: Partial<ReflectorOptions<StoreChange<KubeObject>, PreparedObject<KubeObject>>> = {},
 ) {
   let watches = 0;
   const fake = await startFakeApiServer((request) => {
@@ -43,7 +43,7 @@ async function reflect(
   const changes: string[] = [];
   const errors: string[] = [];
   const store = createObjectStore<KubeObject>({ transform: withoutManagedFields });
-  const mine = createReflector<KubeObject>({
+  const mine = createReflector({
     client: fake.client,
     resource: THINGS,
     store,

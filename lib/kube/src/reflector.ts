@@ -6,7 +6,6 @@ import type { ApiClient, QueryValue } from './api-client.ts';
 import { ApiError, ConnectionError, isGone, isRefusedConnection } from './api-error.ts';
 import { backOffMs, type BackOffSettings } from '@runtime-enforcer/api/base/back-off';
 import { type KubeObject, objectKey } from './kube-object.ts';
-import type { ObjectStore, PreparedObject, StoreChange } from './object-store.ts';
 import { listAllPages } from './paged-list.ts';
 import { createReflectorCounters, type ReflectorCounters } from './reflector-counters.ts';
 import { collectionPath, type Resource } from './resource-path.ts';
@@ -64,8 +63,14 @@ export interface WatchedObjects {
   readonly fieldSelector?: string;
 }
 
-export interface ReflectorOptions<Value, IndexName extends string> extends WatchedObjects {
-  readonly store: ObjectStore<Value, IndexName>;
+export interface ReflectorOptions<Change, Prepared> extends WatchedObjects {
+  /** The store to fill, which is normally an `ObjectStore`. That interface describes these methods. */
+  readonly store: {
+    put(object: KubeObject): Change[];
+    remove(object: KubeObject): Change[];
+    prepare(object: KubeObject): Prepared;
+    replace(objects: Iterable<Prepared>): Change[];
+  };
   /**
    * Awaited before each added or modified object of a watch is passed to the store, so that the caller can prepare an
    * expensive transform without blocking the event loop. It is called for a list only if that list is streamed through
@@ -73,7 +78,7 @@ export interface ReflectorOptions<Value, IndexName extends string> extends Watch
    */
   readonly beforeStore?: ((object: KubeObject) => Promise<void>) | undefined;
   /** Called after each change of the store. If the callback throws, the error is counted and passed to `onError`. */
-  readonly onChange: (change: StoreChange<Value>) => void;
+  readonly onChange: (change: Change) => void;
   /**
    * Called after each complete list, when `onChange` has seen the list's changes. Must not throw. `isOlder` is true if
    * the list has a lower resource version than the store had before, as happens after a restore of etcd.
@@ -97,8 +102,8 @@ export interface ReflectorOptions<Value, IndexName extends string> extends Watch
   readonly view?: 'metadata' | TableView;
 }
 
-interface StreamedList<Value> {
-  readonly objects: Map<string, PreparedObject<Value>>;
+interface StreamedList<Prepared> {
+  readonly objects: Map<string, Prepared>;
   /**
    * The timer that aborts `signal` if the server stops sending the initial list. Each object of that list restarts the
    * timer, but other watch events do not.
@@ -120,9 +125,7 @@ export interface Reflector {
   quietMs(): number | undefined;
 }
 
-export function createReflector<Value, IndexName extends string = never>(
-  options: ReflectorOptions<Value, IndexName>,
-): Reflector {
+export function createReflector<Change, Prepared>(options: ReflectorOptions<Change, Prepared>): Reflector {
   const { client, store, view, onError } = options;
   const timings: ReflectorTimings = { ...REFLECTOR_TIMINGS, ...options.timings };
   const path = collectionPath(options.resource, options.namespace);
@@ -147,7 +150,7 @@ export function createReflector<Value, IndexName extends string = never>(
   let heardAtMs: number | undefined;
   let running: Promise<void> | undefined;
 
-  function notify(changes: readonly StoreChange<Value>[]): void {
+  function notify(changes: readonly Change[]): void {
     for (const change of changes) {
       try {
         options.onChange(change);
@@ -158,7 +161,7 @@ export function createReflector<Value, IndexName extends string = never>(
     }
   }
 
-  function takeAll(objects: Iterable<PreparedObject<Value>>, version: string): void {
+  function takeAll(objects: Iterable<Prepared>, version: string): void {
     notify(store.replace(objects));
     options.onListed?.({ isOlder: Number(version) < Number(previousVersion) });
     resourceVersion = version;
@@ -190,7 +193,7 @@ export function createReflector<Value, IndexName extends string = never>(
    *
    * @param streamed if given, the watch starts by streaming all existing objects, which are collected there
    */
-  async function follow(streamed?: StreamedList<Value>): Promise<void> {
+  async function follow(streamed?: StreamedList<Prepared>): Promise<void> {
     counters.watches++;
     const query = {
       ...selectors,

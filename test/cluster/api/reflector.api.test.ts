@@ -1,5 +1,9 @@
 import { type KubeObject, objectKey, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
+import {
+  createObjectStore,
+  type PreparedObject,
+  type StoreChange,
+} from '@runtime-enforcer/kube/object-store';
 import { type Reflector, type ReflectorOptions, createReflector } from '@runtime-enforcer/kube/reflector';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
@@ -70,11 +74,13 @@ async function remove(name: string): Promise<void> {
   });
 }
 
-function reflect(options: Partial<ReflectorOptions<KubeObject, never>> = {}) {
+function reflect(
+  options: Partial<ReflectorOptions<StoreChange<KubeObject>, PreparedObject<KubeObject>>> = {},
+) {
   const store = createObjectStore<KubeObject>({ transform: withoutManagedFields });
   const changes: string[] = [];
   const failures: string[] = [];
-  const mine = createReflector<KubeObject>({
+  const mine = createReflector({
     client: account.client,
     resource: CONFIG_MAPS,
     namespace: NAMESPACE,

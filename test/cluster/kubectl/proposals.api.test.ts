@@ -1,6 +1,6 @@
 import { PROMOTE_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { CHAINS, learnChain, podSpecOf } from '@runtime-enforcer/api/testing/learned-chains';
-import type { Promotion } from '@runtime-enforcer/controller/promotion/promotion-loop';
+import type { Task } from '@runtime-enforcer/controller/watches';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
@@ -44,10 +44,9 @@ const observation = (path: string, more: object = {}) => ({
 });
 
 describe('promote with a controller', () => {
-  let promotion: Promotion;
-  beforeAll(async () => {
+  let promotion: Task;
+  beforeAll(() => {
     promotion = startPromotion(plane.admin.client);
-    await promotion.synced;
   });
   afterAll(async () => await promotion.stop());
 

@@ -240,7 +240,6 @@ describe('doctor', () => {
   it('repairs a pod with a missing policy by promotion or deletion', async () => {
     const promotion = startPromotion(plane.admin.client);
     try {
-      await promotion.synced;
       await cluster.proposal('absent', { app: ['/app/server'] });
       const proposed = await about('unbound-pods', 'bound/lost');
       expect(proposed?.severity).toBe('error');
@@ -293,7 +292,6 @@ describe('doctor', () => {
   it('reports a failed promotion until the conflict is resolved', async () => {
     const promotion = startPromotion(plane.admin.client);
     try {
-      await promotion.synced;
       await cluster.policy('deploy-taken', { app: ['/mine'] });
       await cluster.proposal('deploy-taken', { app: ['/learned'] });
       expect((await shell.plugin('promote deploy-taken --timeout 2m')).code).toBe(1);

@@ -1,5 +1,6 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
-import { createPromotion, type Promotion } from '@runtime-enforcer/controller/promotion/promotion-loop';
+import { createPromotion } from '@runtime-enforcer/controller/promotion/promotion-loop';
+import { type Task, Watches } from '@runtime-enforcer/controller/watches';
 import { createEventCollector, SILENT_LOG } from '@runtime-enforcer/controller/testing/silent';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
@@ -137,10 +138,11 @@ export async function createClusterContents(client: ApiClient, namespace: string
 }
 
 /** Starts only the controller's promotion loop. */
-export function startPromotion(client: ApiClient): Promotion {
-  const promotion = createPromotion({ client, events: createEventCollector().recorder, log: SILENT_LOG });
-  promotion.start();
-  return promotion;
+export function startPromotion(client: ApiClient): Task {
+  const watches = new Watches({ client, log: SILENT_LOG });
+  createPromotion({ client, watches, events: createEventCollector().recorder, log: SILENT_LOG });
+  watches.start();
+  return watches;
 }
 
 /** A violation as the controller writes it into a policy's status. */

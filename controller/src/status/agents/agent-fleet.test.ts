@@ -5,6 +5,7 @@ import { SILENT_LOG } from '../../testing/silent.ts';
 import { type AgentFleet, createAgentFleet } from './agent-fleet.ts';
 import { createPolicyReports } from './policy-reports.ts';
 import { createFakeAgent } from '../../testing/fake-agent.ts';
+import { Watches } from '../../watches.ts';
 
 const NAMESPACE = 'runtime-enforcer';
 const HOUR_MS = 3_600_000;
@@ -16,8 +17,9 @@ type Name = keyof typeof agents;
 
 beforeEach(async () => {
   api = createMemoryApi();
+  const watches = new Watches({ client: api.client, log: SILENT_LOG });
   fleet = createAgentFleet({
-    client: api.client,
+    watches,
     namespace: NAMESPACE,
     selector: 'app=agent',
     log: SILENT_LOG,
@@ -32,13 +34,14 @@ beforeEach(async () => {
     connect: ({ name, nodeName }) =>
       (name in agents ? agents[name as Name] : createFakeAgent(nodeName)).connect(),
   });
-  onTestFinished(async () => await fleet.stop());
+  onTestFinished(async () => await watches.stop());
   for (const name of ['old', 'new'] as const) {
     agents[name].setReachable(true);
     putPod(name);
   }
-  fleet.start();
-  await fleet.synced;
+  watches.run(fleet);
+  watches.start();
+  await eventually('the pods are cached', () => fleet.nodes().pods.size > 0);
 });
 
 /** The agent's pod on the one node; the new one is an hour younger. */

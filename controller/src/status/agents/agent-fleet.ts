@@ -2,16 +2,15 @@
 // and for how long a node has been without a ready agent.
 
 import { isDeepStrictEqual } from 'node:util';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
-import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
-import { PODS } from '@runtime-enforcer/kube/resource-path';
+import { matchesLabels } from '@runtime-enforcer/kube/label-selector';
+import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { AgentStream, type AgentStreamOptions, type EntryIntake } from './agent-stream.ts';
-import { type AgentPod, toAgentPod } from '../pods/pod-index.ts';
+import { type AgentPod, SCHEDULED_PODS, toAgentPod } from '../pods/pod-index.ts';
 import type { PolicyReports } from './policy-reports.ts';
+import type { Task, Watches } from '../../watches.ts';
 
 /**
  * The number of new agents that are connected at the same time. More would delay each other's handshakes and reports.
@@ -34,11 +33,8 @@ const MAX_ACKNOWLEDGING = 64;
  */
 export const AGENT_GRACE_MS = 300_000;
 
-export interface AgentFleet {
-  start(): void;
-  stop(): Promise<void>;
-  /** Resolves when the cache of the agents' pods is synced. */
-  readonly synced: Promise<void>;
+/** The agents are connected only after `start`. */
+export interface AgentFleet extends Task {
   nodes(): FleetNodes;
   /** Returns a message that says why a node has no ready agent. `stored` is the node's current message in a status. */
   notReadyReason(nodeName: string, stored?: string): string;
@@ -87,7 +83,7 @@ export interface FleetNodes {
 }
 
 export interface AgentFleetOptions {
-  readonly client: ApiClient;
+  readonly watches: Watches;
   readonly namespace: string;
   readonly selector: string;
   /** Creates the gRPC client for an agent. Without this function, the controller reads no agent. */
@@ -96,12 +92,20 @@ export interface AgentFleetOptions {
   readonly reports: PolicyReports;
   readonly onChange: AgentStreamOptions['onChange'];
   readonly log: Logger;
-  readonly timings?: Partial<ReflectorTimings>;
 }
 
 export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
-  const { client, namespace, selector, connect, intake, reports, onChange, log, timings = {} } = options;
-  const pods = createObjectStore<AgentPod>({ transform: toAgentPod });
+  const { watches, namespace, connect, intake, reports, onChange, log } = options;
+  const selector = parseLabelSelector(options.selector);
+  const pods = watches.view({
+    ...SCHEDULED_PODS,
+    transform(pod) {
+      const { metadata } = pod;
+      const isAgent = metadata.namespace === namespace && matchesLabels(selector, metadata.labels);
+      return isAgent ? toAgentPod(pod) : undefined;
+    },
+  });
+  let isStarted = false;
   /** The stream of each agent, by the UID of the agent's pod. */
   const streams = new Map<string, AgentStream>();
   const ending = new Set<Promise<void>>();
@@ -123,26 +127,17 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     onFailure: (_uid, err) => log.error({ err }, 'acknowledging entries failed; will retry'),
   });
 
-  const watch = createReflector({
-    client,
-    resource: PODS,
-    namespace,
-    labelSelector: selector,
-    store: pods,
-    timings,
-    onChange: ({ type, value, ...change }) => {
-      // Most updates of an agent's pod, such as those of its conditions, change none of the cached fields.
-      if ('previous' in change && isDeepStrictEqual(change.previous, value)) return;
-      const isReplaced = 'previous' in change && change.previous.address !== value.address;
-      if (type === 'deleted' || isReplaced) end(value.uid);
-      if (type !== 'deleted') begin(value);
-      // A node is reported as `Missing` after it has had no ready agent for `AGENT_GRACE_MS`. That time starts again
-      // when an agent's pod is added or deleted. Otherwise a new node that reuses the name of an old node would inherit
-      // the old node's time.
-      if (type !== 'updated') unreadySinceMs.delete(value.nodeName);
-      changed('all');
-    },
-    onError: (err, waitMs) => log.warn({ err, waitMs }, 'watching the pods of agents failed; will retry'),
+  pods.onChange(({ type, value, ...change }) => {
+    // Most updates of an agent's pod, such as those of its conditions, change none of the cached fields.
+    if ('previous' in change && isDeepStrictEqual(change.previous, value)) return;
+    const isReplaced = 'previous' in change && change.previous.address !== value.address;
+    if (type === 'deleted' || isReplaced) end(value.uid);
+    if (type !== 'deleted') begin(value);
+    // A node is reported as `Missing` after it has had no ready agent for `AGENT_GRACE_MS`. That time starts again
+    // when an agent's pod is added or deleted. Otherwise a new node that reuses the name of an old node would inherit
+    // the old node's time.
+    if (type !== 'updated') unreadySinceMs.delete(value.nodeName);
+    changed('all');
   });
 
   function startNext(): void {
@@ -169,7 +164,7 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
 
   function begin(pod: AgentPod): void {
     const { address, uid } = pod;
-    if (address === undefined || connect === undefined || streams.has(uid)) return;
+    if (!isStarted || address === undefined || connect === undefined || streams.has(uid)) return;
     const stream: AgentStream = new AgentStream({
       pod,
       client: connect(pod, address),
@@ -250,16 +245,16 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
 
   return {
     start() {
-      watch.start();
+      isStarted = true;
+      for (const pod of pods.values()) begin(pod);
+      changed('all');
       acknowledgements.start();
     },
     async stop() {
-      await watch.stop();
       for (const timer of graceTimers) clearTimeout(timer);
       for (const uid of Array.from(streams.keys())) end(uid);
       await Promise.all([...ending, acknowledgements.stop()]);
     },
-    synced: watch.synced,
     nodes,
     notReadyReason,
     isOverdue,

@@ -41,8 +41,7 @@ function context(
 ): ViolationContext {
   const { nodes = [], createdAt = 0, ...rest } = changed;
   const pods: PodIndex = {
-    start: () => undefined,
-    stop: () => Promise.resolve(),
+    onError: () => undefined,
     synced: Promise.resolve(),
     quietMs: () => 0,
     wasOn: () => answer,

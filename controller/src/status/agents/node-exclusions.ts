@@ -7,15 +7,12 @@ import {
   type ExclusionReason,
   findExclusion,
 } from '@runtime-enforcer/api/status/nodes/agent-placement';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
-import { createReflector, type Reflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { NODES } from '@runtime-enforcer/kube/resource-path';
-import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import type { View, Watches } from '../../watches.ts';
 
 interface NodeExclusionsOptions {
-  readonly client: ApiClient;
+  readonly watches: Watches;
   /**
    * The node selector and affinity of the agents' DaemonSet. If this is undefined, an agent is expected on every node,
    * and the nodes are not watched.
@@ -26,63 +23,34 @@ interface NodeExclusionsOptions {
   readonly onChange: (nodeName: string) => void;
   /** Called when a node has become unreachable, or reachable again. */
   readonly onReachabilityChange: () => void;
-  readonly log: Logger;
-  readonly timings: Partial<ReflectorTimings>;
 }
 
 export class NodeExclusions {
   readonly #hasAgentPod: NodeExclusionsOptions['hasAgentPod'];
-  readonly #store: ObjectStore<ExclusionReason | 'unreachable'>;
-  readonly #watch: Reflector | undefined;
-  #isLoading: boolean;
+  readonly #store: View<ExclusionReason | 'unreachable'> | undefined;
 
-  constructor({
-    client,
-    placement,
-    hasAgentPod,
-    onChange,
-    onReachabilityChange,
-    log,
-    timings,
-  }: NodeExclusionsOptions) {
+  constructor({ watches, placement, hasAgentPod, onChange, onReachabilityChange }: NodeExclusionsOptions) {
     this.#hasAgentPod = hasAgentPod;
-    this.#store = createObjectStore({
+    if (placement === undefined) return;
+    this.#store = watches.view({
+      resource: NODES,
       transform(node) {
         const { name, labels = {} } = node.metadata;
-        const exclusion =
-          placement && findExclusion({ name, labels: new Map(Object.entries(labels)) }, placement);
+        const exclusion = findExclusion({ name, labels: new Map(Object.entries(labels)) }, placement);
         return exclusion ?? (hasUnknownState(node) ? 'unreachable' : undefined);
       },
     });
-    this.#isLoading = placement !== undefined;
-    if (placement === undefined) return;
-    this.#watch = createReflector({
-      client,
-      resource: NODES,
-      store: this.#store,
-      timings,
-      onChange(change) {
-        const states = change.type === 'updated' ? [change.previous, change.value] : [change.value];
-        if (states[0] === states[1]) return;
-        if (states.includes('unreachable')) onReachabilityChange();
-        if (states.some((state) => state !== 'unreachable')) onChange(change.key);
-      },
-      onListed: () => void (this.#isLoading = false),
-      onError: (err, waitMs) => log.warn({ err, waitMs }, 'watching nodes failed; will retry'),
+    this.#store.onChange((change) => {
+      const states = change.type === 'updated' ? [change.previous, change.value] : [change.value];
+      if (states[0] === states[1]) return;
+      if (states.includes('unreachable')) onReachabilityChange();
+      if (states.some((state) => state !== 'unreachable')) onChange(change.key);
     });
-  }
-
-  start(): void {
-    this.#watch?.start();
-  }
-
-  async stop(): Promise<void> {
-    await this.#watch?.stop();
   }
 
   /** Returns whether the first list of nodes has yet to arrive. Until then, every node seems to need an agent. */
   isLoading(): boolean {
-    return this.#isLoading;
+    return this.#store?.isSynced() === false;
   }
 
   /**
@@ -90,13 +58,13 @@ export class NodeExclusions {
    * does not exist.
    */
   reasonOf(nodeName: string): ExclusionReason | undefined {
-    const reason = this.#store.get(nodeName);
+    const reason = this.#store?.get(nodeName);
     return reason === 'unreachable' || this.#hasAgentPod(nodeName) ? undefined : reason;
   }
 
   all(): ReadonlyMap<string, ExclusionReason> {
     const reasons = new Map<string, ExclusionReason>();
-    for (const [nodeName] of this.#store.entries()) {
+    for (const [nodeName] of this.#store?.entries() ?? []) {
       const reason = this.reasonOf(nodeName);
       if (reason !== undefined) reasons.set(nodeName, reason);
     }
@@ -105,7 +73,7 @@ export class NodeExclusions {
 
   /** Returns whether the node needs an agent, but its kubelet has stopped reporting to the API server. */
   isUnreachable(nodeName: string): boolean {
-    return this.#store.get(nodeName) === 'unreachable';
+    return this.#store?.get(nodeName) === 'unreachable';
   }
 }
 

@@ -49,7 +49,7 @@ async function start(changes: object = {}): Promise<void> {
 }
 
 async function replaceLeader(): Promise<void> {
-  await loop.stop();
+  await cluster.stop();
   loop = cluster.start();
   await reconcile();
 }

@@ -4,6 +4,8 @@ import { eventually } from '../../testing/eventually.ts';
 import { MADE, NOW, pod } from '../../testing/status-cluster.ts';
 import { LATE_REPORT_MS, type OutstandingReports } from './deleted-pods.ts';
 import { createPodIndex, DEPARTED_AFTER_MS } from './pod-index.ts';
+import { SILENT_LOG } from '../../testing/silent.ts';
+import { Watches } from '../../watches.ts';
 
 const PODS = '/api/v1/namespaces/shop/pods';
 const NOTHING_OUTSTANDING: OutstandingReports = { oldestPendingMs: Infinity, isUnread: () => false };
@@ -12,18 +14,19 @@ async function startIndex() {
   vi.useFakeTimers({ toFake: ['performance'] });
   const api = createMemoryApi();
   const fail = (error: unknown) => expect.unreachable(String(error));
+  const log = { ...SILENT_LOG, warn: fail };
+  const watches = new Watches({ client: api.client, log, timings: { silenceMs: 3_600_000 } });
   const index = createPodIndex({
+    watches,
     client: api.client,
     productNamespace: 'runtime-enforcer',
     onChange: () => undefined,
     onOwnerRead: () => undefined,
     onOwnerError: fail,
-    onWatchError: fail,
-    timings: { silenceMs: 3_600_000 },
   });
-  index.start();
+  watches.start();
   onTestFinished(async () => {
-    await index.stop();
+    await watches.stop();
     vi.useRealTimers();
   });
   await index.synced;

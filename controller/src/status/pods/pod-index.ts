@@ -26,11 +26,13 @@ import {
 import type { RecentNodes } from '@runtime-enforcer/api/status/violations/violation-cursors';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
-import { createReflector, type Reflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { PODS } from '@runtime-enforcer/kube/resource-path';
 import { DeletedPods, LATE_REPORT_MS, type OutstandingReports } from './deleted-pods.ts';
 import { PodOwners, type WantedOwner } from './pod-owners.ts';
+import type { Source, View, Watches } from '../../watches.ts';
+
+/** The pods that have a node. The leader has one watch of them, which also delivers the agents' pods. */
+export const SCHEDULED_PODS: Source = { resource: PODS, fieldSelector: 'spec.nodeName!=' };
 
 /** The number of different {@link PodTraits} objects that are kept for reuse by new pods. */
 const MAX_SHARED_TRAITS = 4_096;
@@ -81,10 +83,7 @@ export interface IndexedPod {
   readonly createdAt: number;
 }
 
-export interface PodIndex extends Pick<Reflector, 'quietMs'> {
-  start(): void;
-  stop(): Promise<void>;
-  readonly synced: Promise<void>;
+export interface PodIndex extends Pick<View<IndexedPod>, 'synced' | 'quietMs' | 'onError'> {
   /**
    * Returns `yes` if a present or recently deleted pod of this name was scheduled to the node, at whatever time.
    * Otherwise returns `no` if a pod of that name had been created by `seenAt`, and `unknown` if the cache knows no such
@@ -132,6 +131,7 @@ export interface PodIndex extends Pick<Reflector, 'quietMs'> {
 
 export interface PodIndexOptions {
   readonly client: ApiClient;
+  readonly watches: Watches;
   /** The namespace in which the controller and the agents run. */
   readonly productNamespace: string;
   /**
@@ -142,15 +142,14 @@ export interface PodIndexOptions {
   /** Called when a ReplicaSet or a Job has been read, which can change the workload of pods in that namespace. */
   readonly onOwnerRead: (namespace: string) => void;
   readonly onOwnerError: (error: unknown, retryMs: number) => void;
-  readonly onWatchError: (error: unknown, retryMs: number) => void;
-  readonly timings?: Partial<ReflectorTimings>;
 }
 
 export function createPodIndex(options: PodIndexOptions): PodIndex {
-  const { client, productNamespace, onChange, onWatchError, timings = {} } = options;
+  const { client, watches, productNamespace, onChange } = options;
   const sharedTraits = new Map<string, PodTraits>();
   const traitsOf = createTraitsReader(new Set([productNamespace]), sharedTraits);
-  const store = createObjectStore<IndexedPod, 'policy' | 'namespace'>({
+  const store = watches.view<IndexedPod, 'policy' | 'namespace'>({
+    ...SCHEDULED_PODS,
     transform: (pod) => toIndexedPod(pod, traitsOf),
     indexes: {
       policy: ({ policy, isFinished: ended }) => (ended || policy === '' ? [] : [policy]),
@@ -167,31 +166,24 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     if (owned === undefined || wanted === undefined) return traits.workload;
     return workloadOfPod(owned, owners.get(namespace, wanted));
   };
-  const watch = createReflector({
-    client,
-    resource: PODS,
-    fieldSelector: 'spec.nodeName!=',
-    store,
-    timings,
-    onError: onWatchError,
-    onChange(change) {
-      const { key, value } = change;
-      nodesSeenAtMs.set(value.nodeName, performance.now());
-      if (change.type === 'deleted') deleted.add(key, value);
-      // The result is not needed. The call starts reading the pod's owner, so that the workload is known before the
-      // pod's first violation.
-      else if (!value.isFinished) workloadOf(value);
-      if (change.type === 'updated') {
-        const { traits, isFinished: wasFinished, isDeleting: wasDeleting, policy } = change.previous;
-        const isSameStage = wasFinished === value.isFinished && wasDeleting === value.isDeleting;
-        if (traits === value.traits && isSameStage) return;
-        if (policy !== value.policy) onChange(change.previous);
-      }
-      onChange(value);
-    },
+  watches.run(owners);
+  store.onChange((change) => {
+    const { key, value } = change;
+    nodesSeenAtMs.set(value.nodeName, performance.now());
+    if (change.type === 'deleted') deleted.add(key, value);
+    // The result is not needed. The call starts reading the pod's owner, so that the workload is known before the
+    // pod's first violation.
+    else if (!value.isFinished) workloadOf(value);
+    if (change.type === 'updated') {
+      const { traits, isFinished: wasFinished, isDeleting: wasDeleting, policy } = change.previous;
+      const isSameStage = wasFinished === value.isFinished && wasDeleting === value.isDeleting;
+      if (traits === value.traits && isSameStage) return;
+      if (policy !== value.policy) onChange(change.previous);
+    }
+    onChange(value);
   });
   let firstSync: { readonly wallMs: number; readonly monotonicMs: number } | undefined;
-  void watch.synced.then(() => (firstSync = { wallMs: Date.now(), monotonicMs: performance.now() }));
+  void store.synced.then(() => (firstSync = { wallMs: Date.now(), monotonicMs: performance.now() }));
 
   function expire(reports: OutstandingReports): void {
     deleted.expire(reports);
@@ -211,15 +203,9 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
   }
 
   return {
-    start() {
-      owners.start();
-      watch.start();
-    },
-    async stop() {
-      await Promise.all([watch.stop(), owners.stop()]);
-    },
-    synced: watch.synced,
-    quietMs: () => watch.quietMs(),
+    synced: store.synced,
+    quietMs: store.quietMs,
+    onError: store.onError,
     wasOn(key, nodeName, seenAt, policy) {
       const pods = [store.get(key), ...deleted.named(key)].filter((pod) => pod !== undefined);
       const isMatch = (pod: IndexedPod): boolean =>

@@ -6,6 +6,7 @@ import { createSessionAdmission } from '../../admission/exec-sessions.ts';
 import { eventually } from '../../testing/eventually.ts';
 import { SILENT_LOG } from '../../testing/silent.ts';
 import { createSessionStore, type SessionStore } from './session-store.ts';
+import { Watches } from '../../watches.ts';
 
 const PATH = '/api/v1/namespaces/enforcer/configmaps/sessions';
 const NOW = Date.now();
@@ -29,15 +30,17 @@ beforeEach(() => {
 });
 
 function startReplica(): SessionStore {
+  const watches = new Watches({ client: api.client, log: SILENT_LOG });
   const store = createSessionStore({
+    watches,
     client: api.client,
     namespace: 'enforcer',
     name: 'sessions',
     log: SILENT_LOG,
     onLost: (reason, count) => void losses.push([reason, count]),
   });
-  store.start();
-  onTestFinished(() => store.stop());
+  watches.start();
+  onTestFinished(() => watches.stop());
   return store;
 }
 

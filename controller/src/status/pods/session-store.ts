@@ -8,12 +8,11 @@ import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { addSessions, type ExecSession, execSessions } from '../merging/exec-sessions.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { type Decision, updateWithResult } from '@runtime-enforcer/kube/optimistic-update';
-import { createReflector } from '@runtime-enforcer/kube/reflector';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import type { Watches } from '../../watches.ts';
 
 const CONFIG_MAPS: Resource = { group: '', version: 'v1', plural: 'configmaps' };
 const KEY = 'sessions.json';
@@ -42,8 +41,6 @@ const LOSS_MESSAGES: Readonly<Record<SessionLoss, string>> = {
 };
 
 export interface SessionStore {
-  start(): void;
-  stop(): Promise<void>;
   /**
    * Stores calls of `kubectl exec` or `kubectl debug`, and resolves with whether the first attempt to write them
    * succeeded. A failed write is retried in the background.
@@ -58,24 +55,19 @@ export interface SessionStore {
 
 export function createSessionStore(options: {
   readonly client: ApiClient;
+  readonly watches: Watches;
   readonly namespace: string;
   readonly name: string;
   readonly log: Logger;
   readonly onLost: (reason: SessionLoss, count: number) => void;
 }): SessionStore {
-  const { client, namespace, name, log, onLost } = options;
-  const store = createObjectStore({
-    transform: (object) =>
-      Map.groupBy(readSessions(object).sessions, (each) => `${each.namespace}/${each.pod}`),
-  });
-  const watch = createReflector({
-    client,
+  const { client, watches, namespace, name, log, onLost } = options;
+  const store = watches.view({
     resource: CONFIG_MAPS,
     namespace,
     fieldSelector: `metadata.name=${name}`,
-    store,
-    onChange: () => undefined,
-    onError: (err, waitMs) => log.warn({ err, waitMs }, 'watching sessions failed; will retry'),
+    transform: (object) =>
+      Map.groupBy(readSessions(object).sessions, (each) => `${each.namespace}/${each.pod}`),
   });
   let pending: readonly ExecSession[] = [];
   let hasFailed = false;
@@ -110,15 +102,9 @@ export function createSessionStore(options: {
       hasFailed = true;
     },
   });
+  watches.run(queue);
 
   return {
-    start() {
-      watch.start();
-      queue.start();
-    },
-    async stop() {
-      await Promise.all([watch.stop(), queue.stop()]);
-    },
     async record(sessions) {
       const added = addSessions(pending, sessions, Date.now());
       pending = added.sessions;

@@ -28,8 +28,6 @@ import {
 } from '@runtime-enforcer/api/status/workloads/workload-state';
 import { isGone } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
-import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { nextEnd } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { IndexedPod } from './pod-index.ts';
@@ -55,20 +53,17 @@ interface CountedWorkload extends RunningWorkload, Pick<StateOfPod, 'shell'> {
 }
 
 export interface WorkloadIndex {
-  /** Starts watching the agents' Events. Call it after the caches of pods and policies are synced. */
-  start(): void;
-  stop(): Promise<void>;
   /** Drops the cached counts of a namespace. Call it when one of its pods or policies, or their state, has changed. */
   invalidate(namespace: string): void;
   /** Works out the current state of each workload in a namespace, without using the cached counts. */
   readonly workloadsIn: (namespace: string) => Promise<RunningWorkload[]>;
-  /** Returns the numbers of workloads in each state, by namespace. The result is empty before `start`. */
+  /** Returns the numbers of workloads in each state, by namespace. */
   readonly counts: () => Promise<ReadonlyMap<string, StateCounts>>;
 }
 
 /** @param onEvent called when an agent's Event about a container in the namespace has changed */
 export function createWorkloadIndex(
-  { client, log, timings, pods, fleet, exclusions }: StatusContext,
+  { watches, pods, fleet, exclusions }: StatusContext,
   reconciler: Pick<PolicyReconciler, 'cache' | 'verdictOn'>,
   onEvent: (namespace: string) => void,
 ): WorkloadIndex {
@@ -77,28 +72,21 @@ export function createWorkloadIndex(
    * state can change then, when temporary monitor mode or an exception ends.
    */
   const cache = new Map<string, { readonly counts: Promise<StateCounts>; readonly untilMs: number }>();
-  let isStarted = false;
-  let hasEvents = false;
 
-  const events = createObjectStore<AgentEvent, 'pod'>({
-    transform: toAgentEvent,
-    indexes: { pod: ({ involvedObject: { namespace, name } }) => [`${namespace}/${name}`] },
-  });
-  const watch = createReflector({
-    client,
+  const events = watches.view<AgentEvent, 'pod'>({
     resource: EVENTS,
     fieldSelector: `source=${AGENT_COMPONENT}`,
-    store: events,
+    transform: toAgentEvent,
+    indexes: { pod: ({ involvedObject: { namespace, name } }) => [`${namespace}/${name}`] },
     // The API server sends no bookmarks on a watch of Events, so a quiet watch would be mistaken for a stalled one. A
     // short timeout makes the API server end the watch before that happens. The resource version of a quiet watch can
     // expire, so `410 Gone` is normal here and is logged only at debug level.
-    timings: { watchSeconds: EVENT_WATCH_SECONDS, ...timings },
-    onChange: ({ value }) => onEvent(value.involvedObject.namespace ?? ''),
-    onError: (err, waitMs) =>
-      log[isGone(err) ? 'debug' : 'warn'](
-        { err, waitMs },
-        'watching the Events of agents failed; will retry',
-      ),
+    timings: { watchSeconds: EVENT_WATCH_SECONDS },
+    isExpected: isGone,
+  });
+  events.onChange(({ value }) => onEvent(value.involvedObject.namespace ?? ''));
+  void events.synced.then(() => {
+    for (const namespace of pods.namespaces()) onEvent(namespace);
   });
 
   /** Returns a function that works out the state of a pod. With `only`, it ignores the pod's other containers. */
@@ -127,7 +115,7 @@ export function createWorkloadIndex(
       const { labels, isProductPod } = traits;
       const containers = only ?? traits.containers;
       const workload = pods.workloadOf(pod);
-      const problem = findPodProblem(containers, hasEvents ? ownEvents : undefined);
+      const problem = findPodProblem(containers, events.isSynced() ? ownEvents : undefined);
       const facts = { labels, isProductPod, containers: containers.active, node, former, problem, nowMs };
       return stateOfPod({ ...facts, workload, images: pod.images }, byKey.get(pod.policy), implicit);
     };
@@ -179,21 +167,11 @@ export function createWorkloadIndex(
   }
 
   return {
-    start() {
-      isStarted = true;
-      watch.start();
-      void watch.synced.then(() => {
-        hasEvents = true;
-        for (const namespace of pods.namespaces()) onEvent(namespace);
-      });
-    },
-    stop: () => watch.stop(),
     invalidate: (namespace) => void cache.delete(namespace),
     workloadsIn,
     async counts() {
       const byNamespace = new Map<string, StateCounts>();
-      for (const namespace of isStarted ? pods.namespaces() : [])
-        byNamespace.set(namespace, await countsIn(namespace));
+      for (const namespace of pods.namespaces()) byNamespace.set(namespace, await countsIn(namespace));
       return byNamespace;
     },
   };

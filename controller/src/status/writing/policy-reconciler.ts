@@ -28,14 +28,7 @@ import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { EarlyWrites, hasOpenRequest, isStored } from './early-writes.ts';
 import { toStatusEntry, validateViolation } from '../agents/entry-validation.ts';
-import {
-  type KnownPolicy,
-  readAhead,
-  toKnownPolicy,
-  statusOf,
-  storedPods,
-  asksToBeImplicit,
-} from '../known-policy.ts';
+import { type KnownPolicy, toKnownPolicy, statusOf, storedPods, asksToBeImplicit } from '../known-policy.ts';
 import { isBeingLoaded, type PolicyToCheck, stateOnNode, stateOnNodes } from '../agents/policy-states.ts';
 import type { PendingEntry, ValidatedBatch } from '../agents/pending-entries.ts';
 import { createPodCountQueue, type PodCountQueue } from '../pods/pod-count-queue.ts';
@@ -69,7 +62,7 @@ interface ComputedStatus {
 }
 
 export class PolicyReconciler {
-  readonly cache = new PolicyCache();
+  readonly cache: PolicyCache;
   readonly writer: StatusWriter<KnownPolicy, ReportedViolation>;
   readonly podCountQueue: PodCountQueue;
   readonly earlyWrites: EarlyWrites;
@@ -84,17 +77,16 @@ export class PolicyReconciler {
    * successful write records them in `status.lostEvidence`.
    */
   readonly #rejected = new Map<string, readonly LostEvidence[]>();
-  #isSynced = false;
 
   constructor(context: StatusContext, onNamespaceChange: (namespace: string) => void) {
     const { log, intervalMs, events } = context;
     this.#context = context;
     this.#onNamespaceChange = onNamespaceChange;
+    this.cache = new PolicyCache(context.watches);
     this.writer = createStatusWriter<KnownPolicy, ReportedViolation>(context, {
       kind: 'policy',
       resource: WORKLOAD_POLICIES,
       store: this.cache.store,
-      beforeStore: (object) => readAhead(object, this.cache.store.get(objectKey(object))),
       keyOf: policyKeyOf,
       reconcile: (key, policy, signal) => this.#reconcile(key, policy, signal),
       onChange: (type, key) => this.#onPolicyChange(type, key),
@@ -103,7 +95,6 @@ export class PolicyReconciler {
         this.#rememberRejected(objectKey(object), rejected);
       },
     });
-    void this.writer.watch.synced.then(() => (this.#isSynced = true));
     this.podCountQueue = createPodCountQueue({
       log,
       intervalMs,
@@ -182,14 +173,16 @@ export class PolicyReconciler {
   }
 
   #onPolicyChange(type: 'added' | 'updated' | 'deleted', key: string): void {
-    if (type === 'added' && this.#isSynced) this.#newUntilMs.set(key, performance.now() + NEW_POLICY_MS);
+    if (type === 'added' && this.cache.store.isSynced())
+      this.#newUntilMs.set(key, performance.now() + NEW_POLICY_MS);
     if (type === 'deleted') {
       this.#newUntilMs.delete(key);
       this.#rejected.delete(key);
       this.earlyWrites.forget(key);
     }
     const known = this.cache.store.get(key);
-    if (this.#isSynced && known !== undefined && hasOpenRequest(known)) this.earlyWrites.request(key);
+    if (this.cache.store.isSynced() && known !== undefined && hasOpenRequest(known))
+      this.earlyWrites.request(key);
     const { namespace } = parsePolicyKey(key);
     this.#updateSelection(namespace);
     this.#updateWanted(key);
@@ -227,7 +220,7 @@ export class PolicyReconciler {
       }),
     };
     const isChanged = this.#context.policyReports.setWanted(key, wanted);
-    if (!isChanged || !this.#isSynced || known === undefined) return;
+    if (!isChanged || !this.cache.store.isSynced() || known === undefined) return;
     this.earlyWrites.specChanged(key, known.previous === undefined ? 'rules' : 'exceptions');
   }
 

@@ -12,7 +12,6 @@ import {
 import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
 import { ignoreOutdated } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { readObject } from '@runtime-enforcer/kube/read-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { validateObservation } from '../agents/entry-validation.ts';
@@ -27,11 +26,14 @@ type ProposalWriter = StatusWriter<{ readonly object: KubeObject }, NodeObservat
  * ran. It also sets `foreignRoot: Allow` in the spec for containers that ran files of the host.
  */
 export function createProposalReconciler(context: StatusContext): ProposalWriter {
-  const { pods, completeness } = context;
+  const { watches, pods, completeness } = context;
   const writer: ProposalWriter = createStatusWriter(context, {
     kind: 'proposal',
     resource: WORKLOAD_POLICY_PROPOSALS,
-    store: createObjectStore({ transform: (object) => ({ object: withoutManagedFields(object) }) }),
+    store: watches.view({
+      resource: WORKLOAD_POLICY_PROPOSALS,
+      transform: (object) => ({ object: withoutManagedFields(object) }),
+    }),
     keyOf: ({ namespace, proposal }) => `${namespace}/${proposal}`,
     isIncomplete: (key) => hasHostFiles(writer.store.get(key)?.object),
     async reconcile(key, { object }, signal) {

@@ -8,12 +8,11 @@ import { type RunningWorkload, toWorkloadReports, type ViolatedPolicy } from '..
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isNotFound, ignoreNotFound } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
-import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createWorkloadUids } from '../pods/workload-uids.ts';
+import type { Watches } from '../../watches.ts';
 
 const REPORTS: Resource = { group: 'openreports.io', version: 'v1alpha1', plural: 'reports' };
 const MANAGED_BY_LABEL = 'app.kubernetes.io/managed-by';
@@ -26,11 +25,6 @@ export interface ReportSettings {
 }
 
 export interface ReportWriter {
-  /**
-   * Starts writing reports as soon as the cluster serves the OpenReports API. Call it after the policies are cached.
-   */
-  start(): void;
-  stop(): Promise<void>;
   /** Schedules an update of a namespace's reports, because one of its policies or workloads has changed. */
   enqueue(namespace: string): void;
 }
@@ -38,27 +32,25 @@ export interface ReportWriter {
 export function createReportWriter(
   options: ReportSettings & {
     readonly client: ApiClient;
+    readonly watches: Watches;
+    /** Resolves when the statuses are written, so that the state of each workload is known. */
+    readonly synced: Promise<void>;
     readonly log: Logger;
     readonly intervalMs: number;
     readonly policiesIn: (namespace: string) => readonly ViolatedPolicy[];
     readonly workloadsIn: (namespace: string) => Promise<readonly RunningWorkload[]>;
   },
 ): ReportWriter {
-  const { client, log, intervalMs, managedBy, types, policiesIn, workloadsIn } = options;
+  const { client, watches, synced, log, intervalMs, managedBy, types, policiesIn, workloadsIn } = options;
   const labels = { [PRODUCT_LABEL]: PRODUCT, [MANAGED_BY_LABEL]: managedBy };
   const uids = createWorkloadUids(client, types);
-  const store = createObjectStore<KubeObject, 'namespace'>({
-    transform: withoutManagedFields,
-    indexes: { namespace: ({ metadata }) => [metadata.namespace ?? ''] },
-  });
-  const watch = createReflector({
-    client,
+  const store = watches.view<KubeObject, 'namespace'>({
     resource: REPORTS,
     labelSelector: `${PRODUCT_LABEL}=${PRODUCT}`,
-    store,
-    onChange: ({ value }) => queue.add(value.metadata.namespace ?? ''),
-    onError: (err, waitMs) =>
-      log[isNotFound(err) ? 'debug' : 'warn']({ err, waitMs }, 'watching reports failed; will retry'),
+    // The cluster may not serve the OpenReports API yet.
+    isExpected: isNotFound,
+    transform: withoutManagedFields,
+    indexes: { namespace: ({ metadata }) => [metadata.namespace ?? ''] },
   });
   const queue = createWorkQueue({
     concurrency: CONCURRENCY,
@@ -112,18 +104,7 @@ export function createReportWriter(
     }
   }
 
-  let isStopped = false;
-  return {
-    start() {
-      watch.start();
-      void watch.synced.then(() => {
-        if (!isStopped) queue.start();
-      });
-    },
-    async stop() {
-      isStopped = true;
-      await Promise.all([watch.stop(), queue.stop()]);
-    },
-    enqueue: (namespace) => queue.add(namespace),
-  };
+  store.onChange(({ value }) => queue.add(value.metadata.namespace ?? ''));
+  watches.run(queue, store, { synced });
+  return { enqueue: (namespace) => queue.add(namespace) };
 }

@@ -1,4 +1,4 @@
-// Watches either the policies or the proposals, and writes their statuses. The violations or learned programs that
+// Writes the statuses of either the policies or the proposals. The violations or learned programs that
 // agents have reported for an object are called entries here. They stay in memory until they are written to its status
 // or discarded.
 //
@@ -10,9 +10,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, ConnectionError, ignoreNotFound } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import type { ObjectStore } from '@runtime-enforcer/kube/object-store';
 import { updateWithResult } from '@runtime-enforcer/kube/optimistic-update';
-import { createReflector, type Reflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
@@ -34,6 +32,7 @@ import type { SessionStore } from '../pods/session-store.ts';
 import type { PodIndex } from '../pods/pod-index.ts';
 import type { PolicyReports } from '../agents/policy-reports.ts';
 import type { StatusMetrics } from '../metrics/status-metrics.ts';
+import type { View, Watches } from '../../watches.ts';
 
 const CONCURRENCY = 16;
 /** The longest time for which a reconcile is delayed, so that one write can also cover the changes that follow. */
@@ -58,6 +57,7 @@ const NO_PERMISSION = /cannot \w+ resource/;
 export interface StatusSettings {
   /** A client that refuses to write once this process is no longer the leader. */
   readonly client: ApiClient;
+  readonly watches: Watches;
   readonly events: EventRecorder;
   readonly log: Logger;
   /** The least time between two regular writes of one status. */
@@ -70,19 +70,16 @@ export interface StatusSettings {
 
 /** What the reconcilers of policies and proposals share. */
 export interface StatusContext extends StatusSettings {
-  readonly timings: Partial<ReflectorTimings>;
   readonly fleet: AgentFleet;
   readonly exclusions: NodeExclusions;
   readonly policyReports: PolicyReports;
   readonly pods: PodIndex;
   readonly completeness: CacheCompleteness;
   readonly onRejected: ReportRejection;
-  readonly onWatchError: (resource: string, error: unknown, retryMs: number) => void;
 }
 
 export interface StatusWriter<Cached, Value> {
-  readonly store: ObjectStore<Cached>;
-  readonly watch: Reflector;
+  readonly store: View<Cached>;
   readonly queue: WorkQueue;
   readonly pending: PendingEntries<Value>;
   enqueue(key: string): void;
@@ -121,8 +118,7 @@ interface StatusWriterOptions<Cached, Value> {
   readonly resource: Resource;
   readonly isIncomplete?: (key: string) => boolean;
   readonly keyOf: (value: Value) => string;
-  readonly store: ObjectStore<Cached>;
-  readonly beforeStore?: (object: KubeObject) => Promise<void>;
+  readonly store: View<Cached>;
   /** Updates the status of one object. If the object needs another update later, returns the delay in milliseconds. */
   readonly reconcile: (key: string, cached: Cached, signal: AbortSignal) => Promise<number | undefined>;
   readonly onChange?: (type: 'added' | 'updated' | 'deleted', key: string) => void;
@@ -135,7 +131,6 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     kind,
     resource,
     store,
-    beforeStore,
     keyOf,
     isIncomplete = () => false,
     reconcile,
@@ -143,7 +138,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     onPermanentFailure,
   }: StatusWriterOptions<Cached, Value>,
 ): StatusWriter<Cached, Value> {
-  const { client, log, intervalMs, timings, metrics, fleet, completeness } = context;
+  const { client, log, intervalMs, metrics, fleet, completeness } = context;
   const batchMs = Math.min(intervalMs / 2, MAX_BATCH_MS);
   const pending = createPendingEntries<Value>(context.onRejected);
   const failures = createStatusWriteFailures();
@@ -179,7 +174,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
       try {
         if (cached !== undefined)
           return needsReconcile(key) ? await reconcile(key, cached, signal) : undefined;
-        pending.rejectAll(key, 'UnknownObject', completeness.completeUntilMs(watch) - CACHE_DELAY_MS);
+        pending.rejectAll(key, 'UnknownObject', completeness.completeUntilMs(store) - CACHE_DELAY_MS);
         return undefined;
       } finally {
         if (pending.has(key)) queue.add(key);
@@ -227,27 +222,19 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     await queue.flush(key);
   }
 
-  const watch = createReflector({
-    client,
-    resource,
-    store,
-    beforeStore,
-    timings,
-    onError: (error, retryMs) => context.onWatchError(resource.plural, error, retryMs),
-    onChange({ type, key, value }) {
-      onChange?.(type, key);
-      if (type === 'added') {
-        // Reports that were read well before this object was created must be about a deleted object with the same name,
-        // so they are discarded. Later reports are validated one by one when the status is written.
-        pending.rejectAll(key, 'UnknownObject', createdAtMs(value.object) - CACHE_DELAY_MS);
-        enqueue(key);
-      } else if (type === 'updated') selfWrites.observe(key, value.object.metadata.resourceVersion);
-      else {
-        selfWrites.forget(key);
-        failures.end(key);
-        pending.rejectAll(key, 'UnknownObject');
-      }
-    },
+  store.onChange(({ type, key, value }) => {
+    onChange?.(type, key);
+    if (type === 'added') {
+      // Reports that were read well before this object was created must be about a deleted object with the same name,
+      // so they are discarded. Later reports are validated one by one when the status is written.
+      pending.rejectAll(key, 'UnknownObject', createdAtMs(value.object) - CACHE_DELAY_MS);
+      enqueue(key);
+    } else if (type === 'updated') selfWrites.observe(key, value.object.metadata.resourceVersion);
+    else {
+      selfWrites.forget(key);
+      failures.end(key);
+      pending.rejectAll(key, 'UnknownObject');
+    }
   });
 
   const update: StatusWriter<Cached, Value>['update'] = async (cached, batches, signal, compute) => {
@@ -286,7 +273,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     }
   };
 
-  return { store, watch, queue, pending, enqueue, flush, add, update };
+  return { store, queue, pending, enqueue, flush, add, update };
 }
 
 /**
