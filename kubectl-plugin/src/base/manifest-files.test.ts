@@ -124,6 +124,18 @@ describe('what kubectl apply accepts', () => {
     ]);
   });
 
+  it('says how to write a single dash in the arguments of a workload', async () => {
+    const read = async (dash: string) =>
+      await readManifests([write('pod.yaml', `kind: Pod\nargs: [--access-logfile, ${dash}]\n`)]);
+    await expect(read('-')).rejects.toThrow(/pod\.yaml:2:26: .*write a single - as "-"/);
+    expect(await read('"-"')).toMatchObject([{ data: { args: ['--access-logfile', '-'] } }]);
+  });
+
+  it('reads yes and no as kubectl does', async () => {
+    const [manifest] = await readManifests([write('yes.yaml', 'a: [yes, On, N, OFF, "yes", yEs, none]')]);
+    expect(manifest?.data).toEqual({ a: [true, true, false, false, 'yes', 'yEs', 'none'] });
+  });
+
   it('reads the values after explicit tags as kubectl does', async () => {
     const text =
       'a: [!!bool yes, !!bool "off", !!bool true, !!null "", !!int 1_000, !!int "0444", true, ~, 7]';

@@ -1,5 +1,5 @@
-// Parses one document of a manifest file without positions, which takes a fraction of the time and memory of
-// `readYaml`. It accepts what kubectl accepts, such as repeated keys and unknown tags.
+// Parses a kubeconfig or one document of a manifest file without positions, which takes a fraction of the time and
+// memory of `readYaml`. It accepts what kubectl accepts, such as repeated keys and unknown tags.
 import { withOrdinarySpaces } from '@runtime-enforcer/api/schema/yaml-document';
 // Version 5 of js-yaml refuses a `]` or `}` that is indented like its key, although people often write lists that way.
 import { CORE_SCHEMA, loadAll, type Schema, Type } from 'js-yaml-4';
@@ -13,10 +13,11 @@ const UNPRINTABLE = /[^\t\n -~\u0085\u00a0-\ufffd]/g;
 /** These limits only protect the parser. The caller applies lower limits to the result. */
 const YAML_LIMITS = { maxDepth: 500, maxTotalMergeKeys: 1_000_000 };
 
-/** What may follow an explicit tag such as `!!bool`. kubectl accepts the spellings of YAML 1.1 there. */
+/** The booleans of YAML 1.1, which is the version that kubectl reads. */
+const BOOLEAN = /^(?:[yYnN]|[Tt]rue|TRUE|[Ff]alse|FALSE|[Yy]es|YES|[Nn]o|NO|[Oo]n|ON|[Oo]ff|OFF)$/;
+/** What may follow an explicit tag such as `!!int`. kubectl accepts the spellings of YAML 1.1 there. */
 const TAGGED_SCALARS = [
   ['null', /^(?:null|~|)$/i, () => null],
-  ['bool', /^(?:true|yes|y|on|false|no|n|off)$/i, (text: string) => /^(?:t|y|on)/i.test(text)],
   ['int', /^(?:[-+]?\d[\d_]*|0o[0-7]+|0x[\da-f]+)$/i, toInteger],
 ] as const;
 
@@ -37,14 +38,22 @@ export function parseManifestText(text: string): readonly unknown[] {
   return values.filter((data) => data !== null);
 }
 
-/** Adds merge keys and octal numbers such as `0444` to the core schema of YAML, and makes it ignore unknown tags. */
+/**
+ * Adds merge keys, octal numbers such as `0444` and booleans such as `yes` to the core schema of YAML, and makes it
+ * ignore unknown tags.
+ */
 function createSchema(): Schema {
   const merge = new Type('tag:yaml.org,2002:merge', { kind: 'scalar', resolve: (text) => text === '<<' });
-  // This type replaces the schema's integers, because it has the same tag.
+  // These two types replace the schema's own, because they have the same tags.
   const integer = new Type('tag:yaml.org,2002:int', {
     kind: 'scalar',
     resolve: (text: string) => /^(?:[-+]?\d+|0o[0-7]+|0x[\da-fA-F]+)$/.test(text),
     construct: toInteger,
+  });
+  const boolean = new Type('tag:yaml.org,2002:bool', {
+    kind: 'scalar',
+    resolve: (text: string) => BOOLEAN.test(text),
+    construct: (text: string) => /^(?:t|y|on)/i.test(text),
   });
   const kinds = ['scalar', 'sequence', 'mapping'] as const;
   const unknown = kinds.map((kind) => new Type('', { kind, multi: true }));
@@ -52,7 +61,7 @@ function createSchema(): Schema {
     const resolve = (text: string | null): boolean => pattern.test(text ?? '');
     return new Type(`tag:yaml.org,2002:${name}`, { kind: 'scalar', resolve, construct });
   });
-  return CORE_SCHEMA.extend({ implicit: [merge, integer], explicit: [...unknown, ...tagged] });
+  return CORE_SCHEMA.extend({ implicit: [merge, integer, boolean], explicit: [...unknown, ...tagged] });
 }
 
 function toInteger(text: string): number {

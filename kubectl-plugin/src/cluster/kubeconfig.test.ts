@@ -45,6 +45,26 @@ describe('readKubeconfig', () => {
     expect(read('twice').users).toMatchObject([{ user: { name: 'u', token: 'new' } }]);
   });
 
+  it('expands merge keys', async () => {
+    const contexts = [
+      '- {name: a, context: &shop {cluster: c, user: u, namespace: shop}}',
+      '- {name: b, context: {<<: *shop, user: admin}}',
+    ];
+    await writeFile(join(directory, 'merged'), `contexts:\n${contexts.join('\n')}\n`);
+    expect(read('merged').contexts[1]).toEqual({ name: 'b', cluster: 'c', user: 'admin', namespace: 'shop' });
+  });
+
+  it.each([
+    ['yes', true],
+    ['true', true],
+    ['no', false],
+    ['"yes"', false],
+  ])('reads insecure-skip-tls-verify: %s as %s', async (value, skipTLSVerify) => {
+    const text = `clusters:\n- {name: c, cluster: {insecure-skip-tls-verify: ${value}}}\n`;
+    await writeFile(join(directory, 'insecure'), text);
+    expect(read('insecure').clusters).toMatchObject([{ skipTLSVerify }]);
+  });
+
   it('prefers the first file and skips missing files', () => {
     const config = read('missing', 'first', 'second');
     expect(config.currentContext).toBe('a');

@@ -3,15 +3,16 @@ import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
 import { type Cluster, type Context, KubeConfig, type User } from '@kubernetes/client-node';
+import { newUsers } from '@kubernetes/client-node/dist/config_types.js';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { decodeText } from '@runtime-enforcer/api/schema/text-file';
 import { stringsOf } from '@runtime-enforcer/kube/kube-object';
 import { createTokenFileUser } from '@runtime-enforcer/kube/token-file';
-import { loadAll } from 'js-yaml';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { quoteFile } from '../base/input-file.ts';
 import { listOf, recordOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
+import { parseManifestText } from '../base/manifest-parser.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { kubectlConfigPrefix } from '../base/programs.ts';
 
@@ -104,14 +105,12 @@ function readFile(file: string, need: 'optional' | 'required'): Kubeconfig {
 }
 
 function readText(text: string, file: string): Kubeconfig {
-  // This is the YAML parser that the client library already loads; a second parser would slow down every command. With
-  // the `json` option, the last of two equal keys wins, as it does in kubectl.
-  const [raw] = loadAll(text, { json: true });
-  if (raw === null || raw === undefined) return { ...EMPTY, files: [file] };
+  const [raw] = parseManifestText(text);
+  if (raw === undefined) return { ...EMPTY, files: [file] };
   const { clusters, contexts, users, 'current-context': current } = unchecked<KubeconfigFile>(raw);
   const directory = dirname(resolve(file));
   const config = new KubeConfig();
-  config.loadFromString(JSON.stringify(raw), { onInvalidEntry: 'filter' });
+  config.users = newUsers(users, { onInvalidEntry: 'filter' });
   config.makePathsAbsolute(directory);
   const userEntries = new Map(listOf(users).map(({ name, user }) => [textOf(name), user]));
   return {

@@ -166,6 +166,18 @@ describe('parsePolicyDocuments', () => {
     ],
     ['a recursive alias', 'a: &a [*a]', 'the nesting is too deep'],
     ['a merge of text', '<<: x', 'web.yaml:1:1: the value of "<<" is invalid'],
+    [
+      'a merge key that kubectl would let replace an earlier key',
+      'a: &a {allowed: [/a]}\nb:\n  allowed: [/b]\n  <<: [{}, *a]\n',
+      'web.yaml:4:3: kubectl would replace the value of "allowed" with the one that "<<" merges; expected "<<" before the keys that override it; move "<<" to the start of the map',
+    ],
+    ['a single dash in brackets', 'args: [--log, -]\n', 'inside [...] or {...}, write a single - as "-"'],
+    ['a single dash at the start of brackets', 'args: [-, a]\n', 'write a single - as "-"'],
+    [
+      'items in brackets that are indented like their key',
+      'a:\n  allowed: [\n  /a,\n  /b\n  ]\n',
+      'indent the lines inside [...] or {...} further than their key',
+    ],
     ['Latin-1', latin1('a: b\nc: caf\xe9 x\n'), 'web.yaml:2:7: the file holds bytes that are not UTF-8'],
     ['a cut character', latin1('a: \xe2\x80'), 'web.yaml:1:4: the file holds bytes that are not UTF-8'],
     [
@@ -286,8 +298,18 @@ describe('parsePolicyDocuments', () => {
     const expected = parse(...['/a', '/b', '/a', '/b'].map(written));
     expect(expected.ok).toBe(true);
     expect(
-      parse(`&rules ${written('&path /a')}`, '{allowed: [&path /b], <<: *rules}', '*rules', written('*path')),
+      parse(`&rules ${written('&path /a')}`, '{<<: *rules, allowed: [&path /b]}', '*rules', written('*path')),
     ).toEqual(expected);
+  });
+
+  it.each(['', ', allowed: [/a]'])('accepts a merge key after keys that it does not change: %j', (same) => {
+    const parse = (executables: string) =>
+      parsePolicyDocuments(
+        source(policy(`mode: protect\nrulesByContainer: {app: {executables: ${executables}}}`)),
+      );
+    const expected = parse('{drift: Deny, allowed: [/a]}');
+    expect(expected.ok).toBe(true);
+    expect(parse(`{drift: Deny${same}, <<: {allowed: [/a]}}`)).toEqual(expected);
   });
 
   it('survives an alias bomb', () => {

@@ -1,4 +1,5 @@
 // Reads YAML that a user or a tenant wrote: within limits of size and depth, and with a position for every error.
+import { isDeepStrictEqual } from 'node:util';
 import {
   Composer,
   isAlias,
@@ -53,6 +54,8 @@ const FOREIGN_LINES = [
   [/^ *\/[/*] /m, 'JSON has no comments, and those of YAML start with #'],
   [/\[[^[\]'"\n]*[^\s[\],:'"] ?\{\}/, 'inside [...], put an entry with {} in quotation marks'],
 ] as const;
+/** Matches a single `-` as a value in brackets. kubectl reads it as text, but in YAML 1.2 it starts a list. */
+const SINGLE_DASH = /(?:^|[[,:])\s*-[,\]}]/;
 
 export type YamlError = Position & InputProblem;
 
@@ -111,7 +114,9 @@ export function readYaml(content: Uint8Array): YamlResult {
   for (const document of composer.compose(parseWithinDepth(parser, text), false, text.length)) {
     const [error] = document.errors;
     if (error !== undefined) {
-      errors.push({ ...position(error.pos[0]), ...syntaxProblem(error.message, text) });
+      const at = position(error.pos[0]);
+      const line = text.slice(lines.lineStarts[at.line - 1], lines.lineStarts[at.line]);
+      errors.push({ ...at, ...syntaxProblem(error.message, line, text) });
       continue;
     }
     if (isEmpty(document.contents)) continue;
@@ -168,13 +173,20 @@ function isEmpty(contents: unknown): boolean {
   return contents === null || (isScalar(contents) && contents.value === null && !contents.source);
 }
 
-function syntaxProblem(message: string, text: string): Problem {
-  const expected = 'valid YAML';
-  const remedy = /\btabs?\b/i.test(message)
-    ? 'indent with spaces'
-    : FOREIGN_LINES.find(([line]) => line.test(text))?.[1];
-  const problem = { message: escapeUnprintable(message.replace(/\s+/g, ' ')), expected };
+function syntaxProblem(message: string, line: string, text: string): Problem {
+  const remedy = findRemedy(message, line, text);
+  const problem = { message: escapeUnprintable(message.replace(/\s+/g, ' ')), expected: 'valid YAML' };
   return remedy === undefined ? problem : { ...problem, remedy };
+}
+
+/** Returns what to change about a syntax error, from the parser's message, the line of the error and the whole text. */
+function findRemedy(message: string, line: string, text: string): string | undefined {
+  if (/\btabs?\b/i.test(message)) return 'indent with spaces';
+  if (SINGLE_DASH.test(line)) return 'inside [...] or {...}, write a single - as "-"';
+  const foreign = FOREIGN_LINES.find(([pattern]) => pattern.test(text));
+  if (foreign !== undefined) return foreign[1];
+  if (!message.includes('must be sufficiently indented')) return undefined;
+  return 'indent the lines inside [...] or {...} further than their key, or add the missing closing bracket';
 }
 
 /** Converts the nodes of one document to plain data, and expands its aliases and merge keys. */
@@ -244,19 +256,30 @@ class DataReader {
   }
 
   /**
-   * Replaces the merge key `<<` with the entries of the maps that it names. A key that is already present keeps its
-   * value.
+   * Replaces the merge key `<<` with the entries of the maps that it names. A key of the map itself keeps its value.
+   * But if that key stands before `<<`, kubectl takes the merged value instead, so a difference is an error there.
    */
   #expandMergeKey(node: YAMLMap, entries: Map<string, unknown>): void {
-    const maps = [entries.get('<<')].flat();
-    entries.delete('<<');
-    for (const map of maps) {
+    const merged = new Map<string, unknown>();
+    for (const map of [entries.get('<<')].flat()) {
       if (typeof map === 'object' && map !== null && !Array.isArray(map)) {
-        for (const [key, value] of Object.entries(map)) if (!entries.has(key)) entries.set(key, value);
+        for (const [key, value] of Object.entries(map)) merged.getOrInsert(key, value);
       } else if (!this.#hasFailed()) {
         this.#report(node, { message: 'the value of "<<" is invalid', expected: 'a map or a list of maps' });
       }
     }
+    for (const [key, value] of entries) {
+      if (key === '<<') break;
+      if (!merged.has(key) || isDeepStrictEqual(merged.get(key), value)) continue;
+      this.#report(node.items.find((pair) => keyOf(pair) === '<<')?.key, {
+        message: `kubectl would replace the value of ${quote(key)} with the one that "<<" merges`,
+        expected: '"<<" before the keys that override it',
+        remedy: 'move "<<" to the start of the map',
+      });
+      break;
+    }
+    entries.delete('<<');
+    for (const [key, value] of merged) entries.getOrInsert(key, value);
   }
 
   #hasFailed(): boolean {
