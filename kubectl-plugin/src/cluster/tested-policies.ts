@@ -2,6 +2,7 @@
 import { readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { PolicyTest, TestedPolicy } from '../explain/policy-test.ts';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { type Manifest, parseManifest, readManifests } from '../base/manifest-files.ts';
 import { PluginError } from '../base/plugin-error.ts';
@@ -16,6 +17,7 @@ export class TestedPolicies {
   /** The maps hold promises, so that the error of an invalid file is remembered too. */
   readonly #manifests = new Map<string, Promise<readonly Manifest[]>>();
   readonly #policies = new Map<string, Promise<readonly WorkloadPolicy[]>>();
+  readonly #clusterPolicies = new Map<Manifest, Promise<ClusterWorkloadPolicy>>();
 
   constructor(output: Output) {
     this.#output = output;
@@ -26,20 +28,22 @@ export class TestedPolicies {
    * policy is chosen only if the test's `policyName` matches it and matches no WorkloadPolicy.
    */
   async find(path: string, test: PolicyTest): Promise<TestedPolicy> {
-    const reading = this.#manifests.get(path) ?? readManifests([path]);
-    this.#manifests.set(path, reading);
+    const reading = this.#manifests.getOrInsertComputed(path, () => readManifests([path]));
     const manifests = (await reading).filter(isMeantAsPolicy);
     const named = manifests.filter(({ name }) => name === test.policyName);
     const candidates = named.length > 0 ? named : manifests;
     if (candidates.length > 0 && candidates.every(isClusterPolicy)) {
-      const policies = candidates.map((each) => parseManifest(each, readClusterPolicy));
-      return { kind: 'cluster', policy: choosePolicy(test, policies) };
+      const policies = candidates.map((each) =>
+        this.#clusterPolicies.getOrInsertComputed(each, () =>
+          Promise.try(() => parseManifest(each, readClusterPolicy)),
+        ),
+      );
+      return { kind: 'cluster', policy: choosePolicy(test, await Promise.all(policies)) };
     }
 
-    const parsing =
-      this.#policies.get(path) ??
-      reading.then((all) => policiesAmong(all, path, this.#output).map(({ policy }) => policy));
-    this.#policies.set(path, parsing);
+    const parsing = this.#policies.getOrInsertComputed(path, async () =>
+      policiesAmong(await reading, path, this.#output).map(({ policy }) => policy),
+    );
     const { metadata, spec } = choosePolicy(test, await parsing);
     if ([test, ...test.execs].some(({ namespace }) => namespace !== undefined)) {
       throw new PluginError(
