@@ -213,11 +213,12 @@ function parseClusterName(input: unknown) {
     : parsed;
 }
 
-function titleOfPolicy({ kind = '', metadata: { namespace = '', name } }: KubeObject): string {
+export function titleOfPolicy({ kind = '', metadata: { namespace = '', name } }: KubeObject): string {
   return kind === WORKLOAD_POLICY_KIND ? `${kind} ${namespace}/${name}` : `${kind} ${name}`;
 }
 
-function specText(object: KubeObject): string {
+/** Returns a policy's spec as YAML that is equal for equivalent specs. Throws a PluginError for an invalid policy. */
+export function specText(object: KubeObject): string {
   const bare = toBare(object);
   if (object.kind === WORKLOAD_POLICY_KIND) return toComparableText(workloadPolicyObject(policyOf(bare)));
   return toComparableText(clusterWorkloadPolicyObject(clusterPolicyOf(bare)));

@@ -1,4 +1,13 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import {
+  mkdir,
+  mkdtemp,
+  mkdtempDisposable,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  writeFile,
+} from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { API_VERSION, GROUP } from '@runtime-enforcer/api/resources/api-names';
@@ -162,3 +171,66 @@ it.each([{ 'helm.sh/hook': 'pre-install', 'helm.sh/hook-weight': '-1' }, {}])(
     expect(parse(file)).toHaveProperty('metadata.annotations', annotations);
   },
 );
+
+function clusterWithClusterPolicy(mode: string, labels: object = {}) {
+  const cluster = createFakeCluster();
+  cluster.put(CLUSTER_POLICIES, {
+    apiVersion: API_VERSION,
+    kind: 'ClusterWorkloadPolicy',
+    metadata: { name: 'images', labels },
+    spec: { mode, executables: { imageFiles: 'All' } },
+  });
+  return cluster;
+}
+
+it.each(['cluster_images.yaml', '_cluster.images.yaml', 'renamed.yaml'])(
+  'exits with 3 if it leaves out a policy that differs from its file %s',
+  async (name) => {
+    await using directory = await mkdtempDisposable(join(tmpdir(), 'export-'));
+    const file = join(directory.path, name);
+    const ofFlux = (mode: string) =>
+      clusterWithClusterPolicy(mode, { 'kustomize.toolkit.fluxcd.io/name': 'a' });
+    const line = `export -A -d ${directory.path}`;
+    expect(await ofFlux('protect').run(line)).toMatchObject({ code: 0 });
+
+    const { stdout: committed } = await ofFlux('monitor').run('export cwp/images');
+    await writeFile(file, `# Ask the platform team.\n${committed}`);
+    await writeFile(join(directory.path, 'a-template.yaml'), '{{- if .Values.on }}\nkind: {{ .kind }}\n');
+    expect(await ofFlux('monitor').run(line)).toMatchObject({ code: 0 });
+
+    const { code, stderr } = await ofFlux('protect').run(line);
+    expect(code).toBe(3);
+    expect(stderr).toContain(`ClusterWorkloadPolicy images differs from its file "${file}"`);
+    expect(await readFile(file, 'utf8')).toContain('mode: monitor');
+  },
+);
+
+it('gives the file of a cluster policy a name that Helm renders', async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'export-'));
+  const templates = join(directory.path, 'templates');
+  const result = await clusterWithClusterPolicy('protect').run(`export -A -d ${templates}`);
+  expect(result).toMatchObject({ code: 0, stderr: '' });
+  expect(await readdir(templates)).toEqual(['cluster_images.yaml']);
+});
+
+it.each([
+  ['policies', false],
+  ['templates/', true],
+  ['templates/policies', true],
+])('keeps writing the file that an earlier release created in %s', async (name, warns) => {
+  await using root = await mkdtempDisposable(join(tmpdir(), 'export-'));
+  const directory = join(root.path, name);
+  await mkdir(directory, { recursive: true });
+  await writeFile(join(directory, '_cluster.images.yaml'), '');
+  const cluster = clusterWithClusterPolicy('protect');
+
+  const { code, stderr } = await cluster.run(`export -A -d ${directory}`);
+  expect(code).toBe(0);
+  expect(stderr.includes('Rename the file to cluster_images.yaml')).toBe(warns);
+  expect(await readdir(directory)).toEqual(['_cluster.images.yaml']);
+  expect(await readFile(join(directory, '_cluster.images.yaml'), 'utf8')).toContain('mode: protect');
+
+  await rename(join(directory, '_cluster.images.yaml'), join(directory, 'cluster_images.yaml'));
+  expect(await cluster.run(`export -A -d ${directory}`)).toMatchObject({ stderr: '' });
+  expect(await readdir(directory)).toEqual(['cluster_images.yaml']);
+});

@@ -1,6 +1,3 @@
-import { mkdir, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { describeError } from '@runtime-enforcer/api/base/errors';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { describeListedCredentials } from '../rules/listed-credentials.ts';
 import { promote, shortName } from '@runtime-enforcer/api/learning/promotion';
@@ -14,6 +11,7 @@ import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { quoteFile } from '../base/input-file.ts';
 import { PluginError, UsageError, validValue } from '../base/plugin-error.ts';
 import { pluginPrefix } from '../base/programs.ts';
@@ -38,6 +36,8 @@ import { listPodSpecs, type PodSpecOf } from '../model/proposal-pod-specs.ts';
 import { summarizeProposal } from '../review/proposal-summary.ts';
 import { findUnusualPaths } from '../review/unusual-paths.ts';
 import { describeCommit } from '../views/workloads/binding-step.ts';
+import { titleOfPolicy } from './compare-files.ts';
+import { findOutdatedFiles, writePolicyFiles } from './export-directory.ts';
 import { readPromotion } from './promote.ts';
 
 /** The options that `export --proposals` shares with `promote`. They affect how a proposal becomes a policy. */
@@ -118,26 +118,28 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   for (const object of exported) {
     for (const warning of describeApplyLimit(object)) writeNote(terminal, { warning });
     for (const clause of describeListedCredentials(object['spec']))
-      terminal.note(escapeUnprintable(`warning: ${titleOf(object)}: ${clause}`));
+      terminal.note(escapeUnprintable(`warning: ${titleOfPolicy(object)}: ${clause}`));
   }
   const files = exported
     .map((object) => withoutTracking(object, { dropsHooks: true }))
-    .map((object) => ({ file: fileNameOf(object), text: escapeInQuotes(yamlText(toExported(object))) }))
-    .sort((one, other) => compareText(one.file, other.file));
+    .map((policy) => ({ policy, text: escapeInQuotes(yamlText(toExported(policy))) }))
+    .sort((one, other) => compareText(sortKeyOf(one.policy), sortKeyOf(other.policy)));
   if (directory === undefined) {
     if (all.length === 0) terminal.note('No policies found.');
     terminal.write(files.map(({ text }) => text).join('---\n'));
-    return;
+    return EXIT_OK;
   }
-  try {
-    await mkdir(directory, { recursive: true });
-    for (const { file, text } of files) await writeFile(join(directory, file), text);
-  } catch (cause) {
-    throw new PluginError(`cannot write to ${quoteFile(directory)}: ${describeError(cause)}`, undefined, {
-      cause,
-    });
-  }
+  await writePolicyFiles(terminal, directory, files);
   terminal.write(`Wrote ${counted(files.length, 'file')} to ${quoteFile(directory)}.\n`);
+  const leftOut = names.length === 0 ? all.filter((object) => findTool(object) !== undefined) : [];
+  const outdated = await findOutdatedFiles(directory, leftOut);
+  for (const { title, file } of outdated)
+    terminal.note(
+      escapeUnprintable(
+        `warning: ${title} differs from its file ${quoteFile(file)}, so the next sync of that file can undo changes in the cluster. To update the file, export the policy by its name`,
+      ),
+    );
+  return outdated.length > 0 ? EXIT_FINDING : EXIT_OK;
 };
 
 /**
@@ -172,15 +174,10 @@ function isUnmanaged({ note }: Terminal, object: KubeObject): boolean {
   if (tool === undefined) return true;
   note(
     escapeUnprintable(
-      `warning: ${titleOf(object)} is left out, because ${tool} manages it. To export that policy anyway, pass its name`,
+      `warning: ${titleOfPolicy(object)} is left out, because ${tool} manages it. To export that policy anyway, pass its name`,
     ),
   );
   return false;
-}
-
-function titleOf(object: KubeObject): string {
-  const { kind = '', metadata } = object;
-  return `${kind} ${metadata.namespace === undefined ? metadata.name : objectKey(object)}`;
 }
 
 /** Returns whether `name` refers to this proposal, by the proposal's name or by the name that its policy gets. */
@@ -233,7 +230,7 @@ async function toPolicy(
   for (const [container, paths] of findUnusualPaths(proposal))
     terminal.note(
       escapeUnprintable(
-        `warning: ${titleOf(promoted)}: container ${container} may start ${paths.join(', ')}. Before you commit the exported policy, remove the paths that the container does not need`,
+        `warning: ${titleOfPolicy(promoted)}: container ${container} may start ${paths.join(', ')}. Before you commit the exported policy, remove the paths that the container does not need`,
       ),
     );
   return promoted;
@@ -250,11 +247,7 @@ function warnOfGaps(terminal: Terminal, proposal: KubeObject, gaps: readonly str
   );
 }
 
-/**
- * Returns the file name for an exported policy: `NAMESPACE.NAME.yaml`, or `_cluster.NAME.yaml` for a cluster policy.
- * All files share one directory, so that `kubectl apply -f` needs no recursion. Different policies get different names,
- * because a namespace contains neither a dot nor an underscore.
- */
-function fileNameOf({ metadata: { namespace = '_cluster', name } }: KubeObject): string {
-  return `${encodeURIComponent(`${namespace}.${name}`)}.yaml`;
+/** The order of the printed policies must stay the same between releases, because users commit the output. */
+function sortKeyOf({ metadata: { namespace = '_cluster', name } }: KubeObject): string {
+  return `${namespace}.${name}.yaml`;
 }

@@ -37,7 +37,7 @@ it('has an export that apply and diff agree with, also after a status has change
   await succeed('kubectl runtime-enforcer protect cluster -l stage=live --no-wait');
   await succeed('kubectl runtime-enforcer export -A -d policies');
   const files = await readdir(join(shell.directory, 'policies'));
-  expect(files).toEqual(['_cluster.only-images.yaml', 'shop.only-images.yaml', 'shop.web.yaml']);
+  expect(files).toEqual(['cluster_only-images.yaml', 'shop.only-images.yaml', 'shop.web.yaml']);
 
   await succeed(`kubectl patch wp web --subresource status --type merge -p '{"status":{"phase":"Ready"}}'`);
   await succeed('kubectl apply --server-side -f policies && kubectl apply -f policies');

@@ -183,7 +183,7 @@ it('serves each form after a rotation, and denies an injection into each', async
 it('exports no value and no redaction mark, and shows no value at the end', async () => {
   await typeSections('Bring in the rest', 'Commit the policy', 'Evidence for an audit');
   const exported = await readFile(
-    join(started().cluster.user.directory, 'policies/_cluster.only-images.yaml'),
+    join(started().cluster.user.directory, 'policies/cluster_only-images.yaml'),
     'utf8',
   );
   expect(exported).toContain('PGPASSWORD={}{} pg_dump');
