@@ -12,6 +12,15 @@ export function parseDuration(text: string, flag: string): number {
 }
 
 /**
+ * Throws a UsageError if a duration is a bare number other than 0. It is for options that are usually given in minutes
+ * or days, so that seconds are unlikely to be meant.
+ */
+export function requireUnit(text: string | undefined, flag: string): void {
+  if (text !== undefined && /^\d+$/.test(text) && Number(text) > 0)
+    throw new UsageError(`${flag}: ${text} has no unit; write ${text}s, ${text}m, ${text}h or ${text}d`);
+}
+
+/**
  * Returns the RFC 3339 time at which the duration of `--for` ends, or undefined for `--for 0`. Throws a UsageError if
  * the duration is invalid or too long.
  */

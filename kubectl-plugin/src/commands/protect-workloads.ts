@@ -2,6 +2,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isSameWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { requireUnit } from '../base/duration.ts';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import {
@@ -159,6 +160,7 @@ async function previewStarts({ client }: Connection, { planned }: WorkloadPlan):
  */
 export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
   const mode = relaxedModeOf(options);
+  requireUnit(options.text('for'), '--for');
   const opening = readMonitorRequest(options);
   if (opening && operands.length === 0)
     throw new UsageError(

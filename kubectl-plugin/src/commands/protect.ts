@@ -2,7 +2,7 @@ import type { NamespaceSelector } from '@runtime-enforcer/api/resources/cluster-
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
-import { parseDuration } from '../base/duration.ts';
+import { parseDuration, requireUnit } from '../base/duration.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import {
   type CommandContext,
@@ -58,6 +58,7 @@ export const unprotectCluster = createWriteCommand(PROTECTING, async ({ connect 
   const mode = relaxedModeOf(options);
   const dropsTrial = options.flag('trial');
   const allowsShells = options.flag('restrict');
+  requireUnit(options.text('for'), '--for');
   const pause = readMonitorRequest(options);
   if (pause !== undefined) {
     if (dropsTrial || allowsShells)
@@ -78,6 +79,7 @@ export const unprotectCluster = createWriteCommand(PROTECTING, async ({ connect 
  */
 export const unprotectNamespaces: RunCommand = async (context, operands, options) => {
   const names = [...new Set(operands.map(namespaceName))];
+  requireUnit(options.text('for'), '--for');
   const opening = readMonitorRequest(options);
   if (opening !== undefined) {
     return await createWriteCommand(PROTECTING, async ({ connect }) => {
@@ -118,7 +120,7 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
     mode: modeOf(options),
     converts: options.flag('convert'),
     allowsLearned,
-    readyAfter: readReadyAfter(terminal, options),
+    readyAfter: readReadyAfter(options),
     additions: Object.keys(additions).length > 0 ? additions : undefined,
   };
   if (format.kind === 'table') return protection;
@@ -130,10 +132,7 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
 }
 
 /** Parses `--ready-after`. Throws a UsageError for an invalid duration or a conflicting option. */
-function readReadyAfter(
-  terminal: CommandContext['terminal'],
-  options: CommandOptions,
-): Protection['readyAfter'] {
+function readReadyAfter(options: CommandOptions): Protection['readyAfter'] {
   const text = options.text('ready-after');
   if (text === undefined) return undefined;
   if (modeOf(options) !== 'protect') throw new UsageError('--ready-after requires --mode protect');
@@ -141,12 +140,8 @@ function readReadyAfter(
     throw new UsageError(
       '--ready-after cannot be combined with --selector or --convert, because it checks only the pods that the policy has already monitored. Run the command with --selector or --convert first',
     );
-  const ms = parseDuration(text, '--ready-after');
-  if (ms > 0 && /^\d+$/.test(text))
-    terminal.note(
-      `warning: --ready-after ${text} has no unit, so it means seconds. For days, write ${text}d`,
-    );
-  return { text, ms };
+  requireUnit(text, '--ready-after');
+  return { text, ms: parseDuration(text, '--ready-after') };
 }
 
 /** Converts `--selector` to a cluster policy's `namespaceSelector`. Throws a UsageError for `<` and `>`. */

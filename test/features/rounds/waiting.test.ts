@@ -113,12 +113,19 @@ it('lets a workload wait until it was observed for the given time', async () => 
   expect(listWaiting(cluster)).toEqual(['old']);
 });
 
-it('warns that a time without a unit means seconds', async () => {
+it('refuses a time without a unit, except for 0', async () => {
   const { cluster } = await startScene();
-  const preview = async (time: string) =>
-    await cluster.run(`protect cluster --mode protect --dry-run --ready-after ${time}`);
-  expect(await preview('7')).toContain('means seconds. For days, write 7d');
-  expect((await preview('7d')) + (await preview('0'))).not.toContain('means seconds');
+  const preview = 'protect cluster --mode protect --dry-run --ready-after';
+  const pauses = ['cluster', 'namespace shop', 'deploy/web'].map(
+    (what) => `unprotect ${what} --reason a --for`,
+  );
+  for (const line of [preview, ...pauses]) {
+    const { code, stderr } = await cluster.tryRun(`${line} 7`);
+    expect([code, stderr]).toEqual([2, expect.stringContaining('7 has no unit')]);
+  }
+  await cluster.run(`${preview} 7d`);
+  await cluster.run(`${preview} 0`);
+  await cluster.run('unprotect cluster --for 0');
 });
 
 it('names an intruder first, with the command that protects the workload at once', async () => {
