@@ -14,6 +14,7 @@ import { listExceptionKeys } from '@runtime-enforcer/api/policy/exceptions/excep
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionRequest, type AdmissionVerdict, ALLOWED } from './admission-review.ts';
+import { replaceAppliedLists } from './applied-lists.ts';
 import { exceptionsOf } from './exceptions.ts';
 
 /**
@@ -22,11 +23,11 @@ import { exceptionsOf } from './exceptions.ts';
  * While no controller answers, a client can still set the annotations about exceptions, because the chart does not
  * require this webhook for them.
  */
-export function* recordAuthors(
-  { object, oldObject, user }: AdmissionRequest,
-  now: Date,
-): Steps<AdmissionVerdict> {
+export function* recordAuthors(request: AdmissionRequest, now: Date): Steps<AdmissionVerdict> {
+  const { object, oldObject, user } = request;
   if (object === undefined) return ALLOWED;
+  // This comes first, because a removed path is a change of the spec whose author must be recorded.
+  const patch = replaceAppliedLists(request);
   const name = toUserName(user.username);
   const given = object.metadata.annotations ?? {};
   const previous = oldObject?.metadata.annotations ?? {};
@@ -53,10 +54,8 @@ export function* recordAuthors(
   const ending = granted.filter(({ since, until }) => until !== undefined && since === undefined);
   const times = { ...before, annotation: previous[GRANTED_AT_ANNOTATION] };
   annotations.set(GRANTED_AT_ANNOTATION, recordExceptionAuthors(times, ending, change.time));
-  return {
-    allowed: true,
-    patch: [{ op: 'add', path: '/metadata/annotations', value: Object.fromEntries(annotations) }],
-  };
+  patch.push({ op: 'add', path: '/metadata/annotations', value: Object.fromEntries(annotations) });
+  return { allowed: true, patch };
 }
 
 /**

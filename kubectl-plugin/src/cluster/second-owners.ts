@@ -1,6 +1,6 @@
 // This file finds the spec fields that a commit to git cannot remove from a policy, because another field manager, such
-// as the controller during a promotion, wrote them first. The sync of such a commit succeeds, but a path that the
-// commit removed stays allowed.
+// as the controller during a promotion, wrote them first. The sync of such a commit succeeds, but a container or a
+// setting that the commit removed stays in force.
 import { toExported } from './exported-policy.ts';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
@@ -51,9 +51,12 @@ export function findHeldFields(policy: Stored): HeldFields | undefined {
   if (fields.length === 0) return undefined;
   const applied = recordOf(specFieldsOf(applier));
   const isApplied = ({ keys }: OwnedField): boolean => valueAt(applied, keys) !== undefined;
+  // The controller's webhook removes single items from a list, so an item stays only with the rules that contain it.
+  const toShared = ({ keys, path, text }: OwnedField): string =>
+    keys.length > path.length ? path.slice(0, -1).join('.') : text;
   return {
     removed: fields.filter((field) => !isApplied(field)).map(({ text }) => text),
-    shared: fields.filter(isApplied).map(({ text }) => text),
+    shared: [...new Set(fields.filter(isApplied).map(toShared))],
   };
 }
 

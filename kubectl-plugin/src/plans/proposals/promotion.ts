@@ -299,7 +299,7 @@ function describeNextStep(
   const handover = toHandoverCommand({ metadata: { name, namespace } });
   return [
     `${inGit}.`,
-    `After the first sync, hand the policy over, so that a path that you remove in git is also removed in the cluster: ${handover}`,
+    `After the first sync, hand the policy over, so that a container or a setting that you remove in git is also removed in the cluster: ${handover}`,
     `Next, print the policy: ${typed}`,
   ];
 }
