@@ -9,13 +9,29 @@
 #define EACCES 13
 #define ALLOW 0
 
+/*
+ * Whether the calling program's file is named "node" or "nodejs". When an exec fails with EPERM, Node.js
+ * throws an exception that usually ends a server, whereas it passes EACCES to the callback of the call.
+ */
+__attribute__((noinline)) int is_called_by_node(void)
+{
+	struct task_struct *task = (void *)bpf_get_current_task();
+	char name[8] = {};
+
+	bpf_probe_read_kernel_str(name, sizeof(name),
+				  BPF_CORE_READ(task, mm, exe_file, f_path.dentry, d_name.name));
+	if (name[0] != 'n' || name[1] != 'o' || name[2] != 'd' || name[3] != 'e')
+		return false;
+	return !name[4] || (name[4] == 'j' && name[5] == 's' && !name[6]);
+}
+
 /* The hook's result. Without the barriers, clang computes it, and the verifier cannot prove its range. */
 static __always_inline int answer(bool allowed)
 {
 	if (allowed)
 		return ALLOW;
 	barrier();
-	if (!denies_with_eacces)
+	if (!denies_with_eacces && !(denies_node_with_eacces && is_called_by_node()))
 		return -EPERM;
 	barrier();
 	return -EACCES;

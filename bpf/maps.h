@@ -21,6 +21,7 @@ const volatile __u64 hash_seed = 0;
 const volatile bool has_typed_cast = false; /* the kernel has bpf_rdonly_cast (6.2) */
 const volatile __u32 slot_mask = 8191;	    /* size of containers, a power of two, less one */
 const volatile bool denies_with_eacces = false;
+const volatile bool denies_node_with_eacces = false;
 
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);

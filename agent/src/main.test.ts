@@ -74,7 +74,7 @@ describe('agent reports a usage error in one line with exit code 2', () => {
     [['--policy-dir', 'a', '--on-exit', 'stop'], '--on-exit "stop": expected one of keep, release'],
     [
       ['--policy-dir', 'a', '--denial-error', 'ENOENT'],
-      '--denial-error "ENOENT": expected one of EPERM, EACCES',
+      '--denial-error "ENOENT": expected one of auto, EPERM, EACCES',
     ],
     [
       ['--policy-dir', 'a', '--log-level', 'loud'],

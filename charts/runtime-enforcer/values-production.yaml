@@ -1,7 +1,8 @@
 # The values for production that suit every cluster. The guide "Run in production" (docs/guides/production.md)
 # uses them, and lists the values that you must adapt to your cluster.
 agent:
-  # The default error, EPERM, can end a Node.js server.
+  # The default recognizes Node.js by its file name. This value also covers an application that is packaged
+  # together with Node.js in one executable.
   denialError: EACCES
 controller:
   # The webhooks keep answering while a node is drained.

@@ -13,7 +13,7 @@ import { LOG_LEVELS, type LogLevel } from '@runtime-enforcer/telemetry/logger';
 import { CLUSTER_FLAGS, readClusterOptions, type ClusterOptions } from './cluster-options.ts';
 
 const ATTACHMENTS = ['auto', 'lsm', 'fmod_ret'] as const;
-const DENIAL_ERRORS = ['EPERM', 'EACCES'] as const;
+const DENIAL_ERRORS = ['auto', 'EPERM', 'EACCES'] as const;
 const EXIT_ACTIONS = ['keep', 'release'] as const;
 
 /** The lowest value that `--capacity` accepts, in paths. */
@@ -59,8 +59,8 @@ export const NODE_FLAGS = {
   },
   'denial-error': {
     value: DENIAL_ERRORS.join('|'),
-    help: 'the error that a process gets when its exec is denied',
-    default: 'EPERM',
+    help: 'the error that a process gets when its exec is denied; with auto, Node.js gets EACCES, and every other program gets EPERM',
+    default: 'auto',
   },
   capacity: {
     value: 'PATHS',

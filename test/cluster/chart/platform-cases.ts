@@ -102,6 +102,12 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     ['--denial-error=EACCES'],
   ],
   [
+    'agent.denialError, with EPERM for Node.js too',
+    { agent: { denialError: 'EPERM' } },
+    argsOf('agent', 'denial-error'),
+    ['--denial-error=EPERM'],
+  ],
+  [
     'agent.violationsFile',
     { agent: { violationsFile: { enabled: true, directory: '/logs' } } },
     (all) => [argsOf('agent', 'violations')(all), fieldsOf('DaemonSet', 'path')(all).includes('/logs')],

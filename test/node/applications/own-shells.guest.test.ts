@@ -241,7 +241,7 @@ enforcedSuite(
       });
     }
   },
-  // Node.js would throw EPERM, and end the server.
+  // This is the value that the guide for production sets.
   { args: ['--denial-error=EACCES'] },
 );
 

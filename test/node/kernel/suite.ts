@@ -60,6 +60,7 @@ const ON_STABLE = [
   'agreement',
   'self-test',
   'nested-node',
+  'denial-error',
 ];
 /** Needs the released agents, which are built for it. */
 const TAKEOVER = 'takeover';
@@ -141,7 +142,7 @@ const BOOTS: readonly Boot[] = [
   {
     title: 'return probes, on Linux 7 without the BPF LSM',
     guest: { kernel: '7', append: WITHOUT_LSM },
-    suites: ['return-probes', PROBES_TAKEOVER, 'lifecycle', 'self-test', 'nested-node'],
+    suites: ['return-probes', PROBES_TAKEOVER, 'lifecycle', 'self-test', 'nested-node', 'denial-error'],
     partly: ['return-probes'],
   },
 ];

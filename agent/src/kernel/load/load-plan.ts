@@ -36,8 +36,8 @@ const PATHS_PER_BLOCK = 128;
  */
 const CONTAINERS_MAX = 4_096;
 
-/** The error code that a denied exec returns. */
-export type DenialError = 'EPERM' | 'EACCES';
+/** The error code that a denied exec returns. With `auto`, Node.js gets `EACCES`, and every other caller `EPERM`. */
+export type DenialError = 'auto' | 'EPERM' | 'EACCES';
 
 export interface LoadFacts {
   /** The inode number of the host's mount namespace. */
@@ -72,7 +72,7 @@ export function planLoad(
   facts: LoadFacts,
   programs: readonly string[],
   capacity: number,
-  denialError: DenialError = 'EPERM',
+  denialError: DenialError = 'auto',
 ): LoadPlan {
   if (!Number.isInteger(capacity) || capacity < TABLE_ENTRIES_MIN || capacity > MAX_CAPACITY) {
     throw new RangeError(
@@ -116,6 +116,7 @@ export function planLoad(
       has_typed_cast: facts.typedCast,
       slot_mask: CONTAINERS_MAX - 1,
       denies_with_eacces: denialError === 'EACCES',
+      denies_node_with_eacces: denialError === 'auto',
     },
     omittedMaps: hasReturnProbes(programs) ? [] : PROBE_MAPS,
     maxEntries,

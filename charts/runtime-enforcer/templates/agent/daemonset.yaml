@@ -21,8 +21,8 @@
 {{- with .Values.workloadKinds }}
 {{- $args = append $args (printf "--workload-kinds=%s" (toJson .)) }}
 {{- end }}
-{{- if eq (toString $agent.denialError) "EACCES" }}
-{{- $args = append $args "--denial-error=EACCES" }}
+{{- if has $agent.denialError (list "EPERM" "EACCES") }}
+{{- $args = append $args (printf "--denial-error=%s" $agent.denialError) }}
 {{- end }}
 {{- if ($agent.violationsFile).enabled }}
 {{- $args = append $args "--violations-file=/var/log/runtime-enforcer/violations.jsonl" }}

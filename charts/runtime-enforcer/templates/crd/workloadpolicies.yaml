@@ -116,7 +116,7 @@ spec:
                   type: string
                   description: >-
                     In monitor mode, the policy reports the execs that it does not allow, and lets them run. In protect
-                    mode, it also denies them, by default with the error EPERM. A change applies to the next exec,
+                    mode, it also denies them, usually with the error EPERM. A change applies to the next exec,
                     restarts no pod, and stops no running program.
                   enum:
                     - monitor
