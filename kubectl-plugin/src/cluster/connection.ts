@@ -93,6 +93,11 @@ export function connect(options: ConnectionOptions): Connection {
   };
 }
 
+/** Returns the connection with a reader that has read nothing yet, and so sees the changes that were made since. */
+export function withNewReader(connection: Omit<Connection, 'reader'>): Connection {
+  return { ...connection, reader: new ClusterReader(connection.client) };
+}
+
 /** Adds the proxy from the environment variables, unless the kubeconfig or `--proxy-url` already sets a proxy. */
 function withProxy(target: Target): Target {
   const { cluster } = target;

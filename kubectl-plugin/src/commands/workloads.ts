@@ -1,6 +1,7 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { reportError } from '../base/error-text.ts';
 import { escapeLine } from '../base/line.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
@@ -29,9 +30,10 @@ import { fitWorkloadTable } from '../views/workloads/workload-table.ts';
 import { listAbsentSteps, listWorkloadSteps } from '../plans/steps/listed-steps.ts';
 import { withSteps } from '../plans/protect/readiness-steps.ts';
 import { fetchClusterPolicies, listReadiness } from '../forecast/listed-readiness.ts';
-import { fetchWorkloadFacts, HIDDEN_EVENTS_WARNING } from '../model/protection-facts.ts';
+import { HIDDEN_EVENTS_WARNING } from '../model/protection-facts.ts';
 import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/workloads/unlistable-workloads.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
+import { EVERYTHING, readNamespaces } from '../model/namespace-reader.ts';
 
 /** Implements `workloads`, which lists every workload with its state, the least protected first. */
 export const workloads: RunCommand = async ({ terminal, connect, now }, _operands, options) => {
@@ -45,11 +47,12 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const selector = selectorOf(options);
   const connection = await connect();
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
-  const [{ namespaces, forbidden }, clusterPolicies] = await Promise.all([
-    fetchWorkloadFacts(connection.client, namespace, terminal.note),
-    fetchClusterPolicies(connection.client),
+  const [{ all: namespaces, forbidden, unreadable }, clusterPolicies] = await Promise.all([
+    readNamespaces(connection.reader, namespace, EVERYTHING),
+    fetchClusterPolicies(connection.reader),
   ]);
-  const outage = namespaces[0]?.outage;
+  for (const error of unreadable) terminal.note(reportError(error).text);
+  const outage = namespaces[0]?.agents.outage;
   if (outage !== undefined) terminal.note(`warning: ${outage}`);
   if (forbidden.length > 0)
     terminal.note(`warning: you may not list ${forbidden.join(', ')}, so this list is incomplete`);
@@ -73,7 +76,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
     .flatMap((facts) => {
       const managed = facts.policies.filter((each) => managerOf(each) === policy);
       const names = [policy, ...managed.map(({ metadata }) => metadata.name)];
-      const verdicts = withSteps(facts, listReadiness(facts, { clusterPolicies, forbidden }));
+      const verdicts = withSteps(facts, listReadiness(facts, clusterPolicies));
       const listed = listWorkloadSteps(facts, verdicts, selector);
       if (showsAllMonitored) absent.push(...listAbsentSteps(facts, verdicts, listed));
       return withUnlistableNotes(listed, facts.policies, showsNote).filter(

@@ -22,6 +22,7 @@ import { isParsed, orError } from '../model/protection-facts.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
+import { toNamespaces } from '../model/namespace.ts';
 
 type Policy = ClusterWorkloadPolicy | WorkloadPolicy;
 
@@ -41,7 +42,7 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
   const hasExceptions = holders.some(({ spec }) => (spec.exceptions ?? []).length > 0);
   const containers =
     hasExceptions && boundPods.ok && policies.ok
-      ? listCheckedContainers({ pods: boundPods.value, policies: policies.value, owners })
+      ? listCheckedContainers(toNamespaces({ pods: boundPods.value, policies: policies.value, owners }))
       : undefined;
   const findings: Finding[] = [];
   for (const policy of holders) {

@@ -15,8 +15,10 @@ import {
   listReadiness,
   type NamedReadiness,
 } from '../forecast/listed-readiness.ts';
-import { fetchWorkloadFacts, isParsed, orError } from '../model/protection-facts.ts';
+import { isParsed, orError } from '../model/protection-facts.ts';
 import { type ClusterFacts, describeUnreadable, type Finding, itemsOf } from './facts.ts';
+import { ClusterReader } from '../cluster/cluster-reader.ts';
+import { EVERYTHING, readNamespaces } from '../model/namespace-reader.ts';
 
 const LISTING = 'workloads -A -o wide';
 
@@ -29,13 +31,12 @@ export async function fetchStillMonitored(
   policies: readonly WorkloadPolicy[],
 ): Promise<NamedReadiness[]> {
   if (!policies.some(hasUntilReady)) return [];
-  const [{ namespaces, forbidden }, clusterPolicies] = await Promise.all([
-    // Messages about objects that cannot be parsed are dropped here. `checkReadable` reports unreadable policies.
-    fetchWorkloadFacts(client, undefined, () => undefined),
+  const [{ all: namespaces }, clusterPolicies] = await Promise.all([
+    readNamespaces(new ClusterReader(client), undefined, EVERYTHING),
     fetchClusterPolicies(client),
   ]);
   return namespaces
-    .flatMap((facts) => listReadiness(facts, { clusterPolicies, forbidden }))
+    .flatMap((facts) => listReadiness(facts, clusterPolicies))
     .filter(({ readiness }) => readiness.isWaiting);
 }
 

@@ -14,7 +14,6 @@ import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
 import { counted } from '../output/named.ts';
 import { StepRisks } from '../plans/steps/risks.ts';
-import { fetchWorkloadFacts } from '../model/protection-facts.ts';
 import { findReplacement, OPERATOR_LABEL_DANGER } from '../views/workloads/binding-step.ts';
 import { toWorkloadObject } from '../model/workload-pods.ts';
 import { describeWorkloads } from '../model/workload-rows.ts';
@@ -27,6 +26,8 @@ import {
   type NewPodDenial,
 } from './facts.ts';
 import { pluginPrefix } from '../base/programs.ts';
+import { ClusterReader } from '../cluster/cluster-reader.ts';
+import { EVERYTHING, readNamespace } from '../model/namespace-reader.ts';
 
 /**
  * The end of the name of a ValidatingAdmissionPolicy that the chart installs only if `autoBind` is unsupported or
@@ -152,15 +153,13 @@ export async function fetchNewPodDenials(
   const incomplete = policies.filter((policy) => unlabelled.has(findAutoBound(policy)?.subject ?? ''));
   const denials = new Map<string, NewPodDenial>();
   for (const namespace of new Set(incomplete.map(({ metadata }) => metadata.namespace))) {
-    // Messages about objects that cannot be parsed are dropped here. `checkReadable` reports unreadable policies.
-    for (const facts of (await fetchWorkloadFacts(client, namespace, () => undefined)).namespaces) {
-      const workloads = describeWorkloads(facts);
-      const risks = new StepRisks(facts, workloads, []);
-      for (const workload of workloads.filter(({ intended }) => intended?.spec.binding.autoBind === true)) {
-        const { row } = workload;
-        const denial = risks.findInRestart(workload);
-        if (denial !== undefined) denials.set(`${row.kind} ${namespace}/${row.name}`, { ...denial, row });
-      }
+    const facts = await readNamespace(new ClusterReader(client), namespace, EVERYTHING);
+    const workloads = describeWorkloads(facts);
+    const risks = new StepRisks(facts, workloads, []);
+    for (const workload of workloads.filter(({ intended }) => intended?.spec.binding.autoBind === true)) {
+      const { row } = workload;
+      const denial = risks.findInRestart(workload);
+      if (denial !== undefined) denials.set(`${row.kind} ${namespace}/${row.name}`, { ...denial, row });
     }
   }
   return denials;

@@ -14,9 +14,9 @@ import { findDenials, type KnownExec } from './denials.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { labelsOf } from '../base/kube-types.ts';
 import { findUnreported } from './workload-findings.ts';
-import type { WorkloadKey } from '../model/workload-pods.ts';
 import { findEntered, rulesSinceOf } from './workload-readiness.ts';
-import { type WorkloadDetails, type WorkloadFacts, workloadOfViolation } from '../model/workload-rows.ts';
+import { type WorkloadDetails, workloadOfViolation } from '../model/workload-rows.ts';
+import type { Namespace } from '../model/namespace.ts';
 
 export interface ForecastDenial {
   /** The name of the policy that would deny the exec. */
@@ -38,12 +38,12 @@ interface Outlook {
 export class DenialForecast {
   readonly #policies: readonly WorkloadPolicy[];
   readonly #workloads: readonly WorkloadDetails[];
-  readonly #active: ReadonlyMap<WorkloadKey, readonly ViolationRecord[]>;
-  readonly #acknowledged: ReadonlyMap<WorkloadKey, readonly ViolationRecord[]>;
+  readonly #active: ReadonlyMap<string, readonly ViolationRecord[]>;
+  readonly #acknowledged: ReadonlyMap<string, readonly ViolationRecord[]>;
   /** All workloads of a shared policy ask about the same switch, so its answer is computed only once. */
   readonly #switches = new Map<WorkloadPolicy, ForecastDenial | undefined>();
 
-  constructor({ policies }: WorkloadFacts, workloads: readonly WorkloadDetails[]) {
+  constructor({ policies }: Namespace, workloads: readonly WorkloadDetails[]) {
     const statuses = policies.flatMap(({ status }) => status ?? []);
     this.#policies = policies;
     this.#workloads = workloads;
@@ -93,24 +93,20 @@ export class DenialForecast {
   }
 
   #findIn(workload: WorkloadDetails, outlook: Outlook): ForecastDenial | undefined {
-    const key = `${workload.row.kind}/${workload.row.name}`;
+    const { key } = workload;
     return (
       findAmongViolations(this.#active.get(key) ?? [], outlook) ??
       this.#findAmongLearned(key, workload, outlook)
     );
   }
 
-  #findAmongLearned(
-    key: WorkloadKey,
-    workload: WorkloadDetails,
-    outlook: Outlook,
-  ): ForecastDenial | undefined {
+  #findAmongLearned(key: string, workload: WorkloadDetails, outlook: Outlook): ForecastDenial | undefined {
     const { object, pods, proposal } = workload;
     if (proposal === undefined) return undefined;
     const { labels, policies } = outlook;
     // A proposal has no acknowledgements. If a violation of the same file is acknowledged, the user knows of the exec.
     const acknowledged = new Set(this.#acknowledged.get(key)?.map(pathKey));
-    const subject = { key, object, pods, template: object?.template };
+    const subject = { ref: workload.ref, pods, template: object?.template };
     const candidates = policies.filter(
       (each) => isImplicit(each) || each.metadata.name === labels.get(POLICY_LABEL),
     );

@@ -13,19 +13,12 @@ import { CLUSTER_POLICIES, clusterPolicyOf, listObjects, statusErrorOf } from '.
 import type { ListedReadiness } from './readiness-report.ts';
 import type { WorkloadRow } from '../model/workload-row.ts';
 import { isParsed, orError } from '../model/protection-facts.ts';
-import type { WorkloadKey } from '../model/workload-pods.ts';
 import { type WorkloadCheck, checkWorkloads, rulesSinceOf, withoutUntilReady } from './workload-readiness.ts';
-import type { WorkloadFacts } from '../model/workload-rows.ts';
-
-/** The facts from outside a namespace that are needed to check the readiness of its workloads. */
-export interface ReadinessContext {
-  readonly clusterPolicies: readonly ClusterWorkloadPolicy[];
-  /** The resources that the user may not list. */
-  readonly forbidden: readonly string[];
-}
+import type { Namespace } from '../model/namespace.ts';
+import { toWorkloadKey } from '../model/workload.ts';
 
 export interface NamedReadiness {
-  readonly key: WorkloadKey;
+  readonly key: string;
   /**
    * The name of the workload in messages, such as `Deployment shop/web`. The caller must escape unprintable characters
    * before printing.
@@ -40,7 +33,7 @@ export interface NamedReadiness {
   readonly judged: WorkloadCheck;
   readonly readiness: ListedReadiness;
   /** Set if `readiness.step` is the step of this other workload, which shares an image with the workload. */
-  readonly stepKey?: WorkloadKey;
+  readonly stepKey?: string;
   /** The workload's readiness under the namespace's policy, if `policy` is the copy of a cluster policy. */
   readonly underNamespacePolicy?: NamedReadiness;
 }
@@ -62,13 +55,16 @@ export function hasUntilReady({ spec }: WorkloadPolicy): boolean {
  * monitor a workload, the result for the cluster policy is returned. The exception is a workload that `--ready-after`
  * keeps in monitor mode only in the namespace's policy.
  */
-export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): NamedReadiness[] {
+export function listReadiness(
+  facts: Namespace,
+  clusterPolicies: readonly ClusterWorkloadPolicy[],
+): NamedReadiness[] {
   const { clusterWide, namespaceWide } = summarizePolicies(facts.policies);
   const byTitle = new Map<string, NamedReadiness>();
   for (const policy of [clusterWide, namespaceWide]) {
     if (policy === undefined || !isReadable(policy)) continue;
     if (policy.spec.mode === 'protect' && !hasUntilReady(policy)) continue;
-    for (const named of judgeUnder(policy, facts, context)) {
+    for (const named of judgeUnder(policy, facts, clusterPolicies)) {
       const known = byTitle.get(named.title);
       const isShown = known === undefined || (named.readiness.isWaiting && !known.readiness.isWaiting);
       byTitle.set(named.title, isShown ? named : { ...known, underNamespacePolicy: named });
@@ -82,23 +78,23 @@ export function listAbsentWorkloads(
   verdicts: readonly NamedReadiness[],
   rows: readonly WorkloadRow[],
 ): NamedReadiness[] {
-  const listed = new Set(rows.map(({ kind, name }) => `${kind}/${name}`));
+  const listed = new Set(rows.map(toWorkloadKey));
   return verdicts.filter(({ key, readiness }) => readiness.isWaiting && !listed.has(key));
 }
 
 function judgeUnder(
   policy: WorkloadPolicy,
-  facts: WorkloadFacts,
-  context: ReadinessContext,
+  facts: Namespace,
+  clusterPolicies: readonly ClusterWorkloadPolicy[],
 ): NamedReadiness[] {
   const manager = managerOf(policy);
-  const source = context.clusterPolicies.find(({ metadata }) => metadata.name === manager);
+  const source = clusterPolicies.find(({ metadata }) => metadata.name === manager);
   // To see how this namespace would look in protect mode, switch the cluster policy in memory and derive its copy
   // again. Only changing the copy's mode would miss an exception that keeps the whole namespace in monitor mode.
   const switched =
     source && toPolicyCopy({ ...source, spec: { ...source.spec, mode: 'protect' } }, facts.name);
   const spec = switched?.spec ?? { ...policy.spec, mode: 'protect' as const };
-  const unread = [...context.forbidden];
+  const unread = [...facts.forbidden];
   if (manager !== undefined && source === undefined) unread.push(`ClusterWorkloadPolicy ${manager}`);
   if (statusErrorOf(policy) !== undefined) unread.push(`the status of ${policy.metadata.name}`);
   const question = {

@@ -1,35 +1,22 @@
-// Lists the workloads of a namespace that protect mode can affect, each with its object, pods and violations. Unlike
-// the command `workloads`, it includes finished Jobs, because the next such Job will meet the same policy.
-import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
+// Describes a workload for the check of readiness: its containers, its violations of one policy, and the workloads that
+// do the same work under other names, such as earlier Jobs.
 import { type ExceptionScope, exceptionsFor } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import type { Naming } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { namingOf } from '../evidence/narrow-scope.ts';
 import { repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isTruncatedName, type PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
-import { labelsOf, type Pod } from '../base/kube-types.ts';
-import { findWorkloadOf } from '../cluster/pod-owners.ts';
+import type { Pod } from '../base/kube-types.ts';
 import { containerNames, WORKLOADS } from '../cluster/workloads.ts';
-import { WorkloadOrigins } from '../model/lasting-scope.ts';
-import {
-  type NamespaceWorkloads,
-  ownersIn,
-  parseWorkloadKey,
-  type WorkloadKey,
-  type WorkloadObject,
-} from '../model/workload-pods.ts';
+import { toWorkloadKey, type Workload } from '../model/workload.ts';
 
 /** The name of a container and its image without a tag. The image is empty if it is not known. */
 export type ContainerImage = readonly [container: string, image: string];
 
-export interface WorkloadTraces {
-  readonly key: WorkloadKey;
+export interface WorkloadTraces extends Pick<Workload, 'key' | 'naming' | 'object' | 'owned' | 'proposal'> {
   /** The kind and name of the workload. The name is empty for past Jobs or pods of which only the image is known. */
   readonly workload: PodWorkload;
-  readonly naming: Naming;
-  readonly object: WorkloadObject | undefined;
   /** The pods of the workload, including those that have finished. */
   readonly pods: readonly Pod[];
   /** Whether a pod spec is known, from the workload's object, one of its Jobs or one of its pods. */
@@ -39,68 +26,32 @@ export interface WorkloadTraces {
   readonly containers: readonly ContainerImage[];
 }
 
-interface Sources extends NamespaceWorkloads {
-  readonly name: string;
-  readonly productNamespaces?: ReadonlySet<string> | undefined;
-}
-
 /**
- * Lists the workloads that have an object or a pod, or that one of the violations names, with what is known of each.
- * Runtime Enforcer's own workloads are left out.
+ * Returns what the check of readiness needs to know about a workload.
+ * @param records the workload's violations of the policy that is being checked
  */
-export function listTraces(sources: Sources, allRecords: readonly ViolationRecord[]): WorkloadTraces[] {
-  const owners = ownersIn(sources);
-  const keysByPod = new Map<string, WorkloadKey>();
-  for (const pod of sources.pods ?? []) {
-    const { kind, name } = findWorkloadOf(pod, owners);
-    keysByPod.set(pod.metadata.name, `${kind}/${name}`);
-  }
-  const podsOf = Map.groupBy(sources.pods ?? [], ({ metadata }) => keysByPod.get(metadata.name) ?? '');
-  const objects = new Map(sources.workloads.map((each) => [each.key, each]));
-  const keys = new Set([...podsOf.keys(), ...sources.workloads.map(keyOfItsPods)]);
-  const recordsOf = Map.groupBy(allRecords, ({ workloadKind, workloadName, podName }) => {
-    const key = workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
-    // An agent that has not yet read a pod's owners guesses the workload from the pod's name. So if the violation names
-    // an unknown workload, use the workload to which the pod really belongs.
-    return keys.has(key) ? key : (keysByPod.get(podName) ?? key);
-  });
-
-  const origins = new WorkloadOrigins(sources);
-  const jobsOf = Map.groupBy(
-    sources.workloads.filter(({ key }) => key.startsWith('Job/')),
-    keyOfItsPods,
-  );
-  const traces: WorkloadTraces[] = [];
-  for (const key of new Set([...keys, ...recordsOf.keys()])) {
-    const object = objects.get(key);
-    const pods = podsOf.get(key) ?? [];
-    const records = recordsOf.get(key) ?? [];
-    const templated = object === undefined ? (jobsOf.get(key) ?? []) : [object];
-    const specs = [...templated.map(({ template }) => template), ...pods];
-    const labels = labelsOf(specs[0] ?? {});
-    if (isProductPod({ namespace: sources.name, labels }, sources.productNamespaces)) continue;
-    const workload = pods[0] === undefined ? parseWorkloadKey(key) : findWorkloadOf(pods[0], owners);
-    const naming = namingOf(origins.of(workload, records));
-    const hasSpec = specs.length > 0;
-    // The containers normally come from the pod specs. The violations are read too in two cases. The first is that no
-    // pod spec is known. The second is a workload without pods whose name changes, such as a Job. Its exceptions must
-    // name each image, and only the violations show the images of its injected sidecars.
-    const needsRecords = !hasSpec || (pods.length === 0 && naming !== 'lasting');
-    const containers = listContainers(specs, needsRecords ? records : []);
-    traces.push({ key, workload, naming, object, pods, hasSpec, records, containers });
-  }
-  return traces;
+export function toTraces(subject: Workload, records: readonly ViolationRecord[]): WorkloadTraces {
+  const { key, ref: workload, naming, object, owned, allPods: pods, allSpecs, proposal } = subject;
+  const hasSpec = allSpecs.length > 0;
+  // The containers normally come from the pod specs. The violations are read too in two cases. The first is that no
+  // pod spec is known. The second is a workload without pods whose name changes, such as a Job. Its exceptions must
+  // name each image, and only the violations show the images of its injected sidecars.
+  const needsRecords = !hasSpec || (pods.length === 0 && naming !== 'lasting');
+  const containers = listContainers(allSpecs, needsRecords ? records : []);
+  return { key, workload, naming, object, owned, pods, proposal, hasSpec, records, containers };
 }
 
 /** Builds a stand-in for a workload that no longer exists, but is still named in an exception or in `lostEvidence`. */
 export function toAbsentTraces({ workload, image = '', container = '' }: ExceptionScope): WorkloadTraces {
   const reference = workload ?? { kind: 'Job', name: '' };
   return {
-    key: `${reference.kind}/${reference.name}`,
+    key: toWorkloadKey(reference),
     workload: reference,
     naming: namingOf(reference),
     object: undefined,
+    owned: [],
     pods: [],
+    proposal: undefined,
     hasSpec: false,
     records: [],
     containers: [[container, image]],
@@ -161,11 +112,6 @@ export function listInjected({ object, containers }: WorkloadTraces): ContainerI
   if (object === undefined) return [];
   const written = containerNames(object.template);
   return containers.filter(([container]) => !written.includes(container));
-}
-
-function keyOfItsPods({ key, owner }: WorkloadObject): WorkloadKey {
-  const isPartOfOwner = key.startsWith('Job/') || key.startsWith('ReplicaSet/');
-  return isPartOfOwner && owner !== undefined ? `${owner.kind}/${owner.name}` : key;
 }
 
 function listContainers(specs: readonly Pod[], records: readonly ViolationRecord[]): ContainerImage[] {

@@ -4,7 +4,7 @@ import { isIntendedDenial } from '../advice/doubts.ts';
 import { findLearnedStarts } from '../evidence/shell-starts.ts';
 import { execsOfProposal } from '@runtime-enforcer/api/learning/simulation';
 import { type ExecutablePath, parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import { isProductPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import { selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { AFTER_ALL_ENDS, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { decideRecorded, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
@@ -15,17 +15,10 @@ import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers'
 import type { WorkloadContainer } from '../evidence/narrow-scope.ts';
 import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
-import { WorkloadOrigins } from '../model/lasting-scope.ts';
 import { findInitFilling, type InitFilling, kernelPaths, mountOf } from '../model/pod-volumes.ts';
 import { findSpecStarts } from '../model/spec-starts.ts';
-import {
-  groupByWorkload,
-  type NamespaceWorkloads,
-  parseWorkloadKey,
-  type WorkloadKey,
-  type WorkloadPods,
-} from '../model/workload-pods.ts';
-import { workloadKeyOf, workloadOfViolation } from '../model/workload-rows.ts';
+import type { Namespace } from '../model/namespace.ts';
+import type { Workload } from '../model/workload.ts';
 
 type PlacedExec = RecordedExec & WorkloadContainer & { readonly podName: string };
 
@@ -48,20 +41,14 @@ export type Finding = { readonly exec: PlacedExec } & (
 );
 
 /** The objects of one namespace in which to look for execs that `policy` does not allow. */
-export interface FindingSources extends NamespaceWorkloads {
+export interface FindingSources {
+  readonly namespace: Namespace;
   readonly policy: WorkloadPolicy;
   /** All policies of the namespace, including `policy`. */
   readonly policies: readonly WorkloadPolicy[];
-  readonly violations: readonly ViolationRecord[];
-  readonly acknowledged: readonly ViolationRecord[];
-  readonly proposals: readonly WorkloadPolicyProposal[];
 }
 
-interface Subject extends WorkloadPods {
-  readonly key: WorkloadKey;
-}
-
-const ENDED: WorkloadPods = { pods: [], template: undefined, object: undefined };
+type Subject = Pick<Workload, 'ref' | 'pods' | 'template'>;
 
 /**
  * Returns, for each workload, the files that it runs although the policy does not allow them. Temporary exceptions are
@@ -71,35 +58,29 @@ const ENDED: WorkloadPods = { pods: [], template: undefined, object: undefined }
  * file is skipped if its violation was acknowledged, or if it is denied on purpose. But such a file is still reported
  * if the pod spec starts it from a volume.
  */
-export function findFindings(
-  sources: FindingSources,
-  productNamespaces: ReadonlySet<string> | undefined,
-): ReadonlyMap<WorkloadKey, readonly Finding[]> {
-  const { namespace } = sources.policy.metadata;
-  const groups = groupByWorkload(sources);
-  const origins = new WorkloadOrigins(sources);
-  const violations = Map.groupBy(sources.violations, workloadOfViolation);
-  const acknowledged = Map.groupBy(sources.acknowledged, workloadOfViolation);
-  const proposals = new Map(sources.proposals.map((each) => [workloadKeyOf(each), each]));
-  const findings = new Map<WorkloadKey, readonly Finding[]>();
-  for (const key of new Set([...groups.keys(), ...violations.keys()])) {
-    const subject = { key, ...(groups.get(key) ?? ENDED) };
-    const pods = subject.template === undefined ? subject.pods : [subject.template, ...subject.pods];
-    if (pods.some((pod) => isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces))) continue;
-    const records = violations.get(key) ?? [];
+export function findFindings(sources: FindingSources): ReadonlyMap<Workload, readonly Finding[]> {
+  const { namespace } = sources;
+  const findings = new Map<Workload, readonly Finding[]>();
+  for (const workload of new Set([...namespace.activeWorkloads, ...namespace.workloads])) {
+    if (workload.isExempt) continue;
+    const subject = workload.isActive ? workload : { ref: workload.ref, pods: [], template: undefined };
+    const pods = workload.isActive ? workload.specs : [];
+    const records = workload.violations.filter((each) => !each.isAcknowledged).map(({ record }) => record);
     const settled = new Set(
-      [...(acknowledged.get(key) ?? []), ...records.filter(isIntendedDenial)].map(pathKey),
+      workload.violations
+        .filter(({ record, isAcknowledged }) => isAcknowledged || isIntendedDenial(record))
+        .map(({ record }) => pathKey(record)),
     );
     const seen = [
       ...findReported(sources.policy, records),
-      ...findLearned(sources.policy, subject, proposals.get(key)),
+      ...findLearned(sources.policy, subject, workload.proposal),
     ];
     const own = withoutRepeats([
       ...pods.flatMap((pod) => findInSpec(sources, subject, pod)),
       ...seen.filter(({ exec }) => !settled.has(pathKey(exec))),
     ]);
-    const placed = own.map((finding) => ({ ...finding, exec: origins.place(finding.exec) }));
-    if (placed.length > 0) findings.set(key, placed);
+    const placed = own.map((finding) => ({ ...finding, exec: namespace.place(finding.exec) }));
+    if (placed.length > 0) findings.set(workload, placed);
   }
   return findings;
 }
@@ -148,7 +129,7 @@ function decide({ spec }: WorkloadPolicy, exec: PlacedExec) {
 
 /** Returns the container, workload and image of an exec, which decide the exceptions that apply to it. */
 function placeOf(subject: Subject, pod: Pod | undefined, containerName: string) {
-  const { kind, name } = parseWorkloadKey(subject.key);
+  const { kind, name } = subject.ref;
   return {
     containerName,
     workloadKind: kind,

@@ -1,7 +1,6 @@
 // Collects a workload's history from its object, pods, Jobs and violations: since when it exists, and when its pods
 // started. `observeWorkload` in lib/api uses that to compute how long the workload has been monitored.
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import {
   findEnforcementProblem,
   lacksOnlyUnreachableNodes,
@@ -15,7 +14,7 @@ import {
 import { type Pod, toMs } from '../base/kube-types.ts';
 import type { WorkloadTraces } from './observed-workloads.ts';
 import { describeUncheckedStarts } from '../model/pod-protection.ts';
-import type { WorkloadFacts } from '../model/workload-rows.ts';
+import type { Namespace } from '../model/namespace.ts';
 
 const UNKNOWN_NODE: PodProblem = {
   kind: 'notConfirmed',
@@ -28,18 +27,16 @@ const UNREACHABLE_NODE: PodProblem = {
 };
 
 interface HistorySources {
-  readonly facts: WorkloadFacts;
+  readonly namespace: Namespace;
   /**
    * The policy in the cluster whose violations show what the planned rules will deny. That is either the present
    * version of the planned policy, or its trial.
    */
   readonly witness: WorkloadPolicy | undefined;
-  readonly proposal: WorkloadPolicyProposal | undefined;
 }
 
 export function toHistory(traces: WorkloadTraces, sources: HistorySources): WorkloadHistory {
-  const { key, workload, object, pods, records } = traces;
-  const owned = sources.facts.workloads.filter(({ owner }) => owner && `${owner.kind}/${owner.name}` === key);
+  const { workload, object, owned, pods, proposal, records } = traces;
   let times = [object?.creationTimestamp];
   // The workload's object may be unavailable, for example because it is a custom resource. Its creation time is then
   // estimated from its pods, Jobs, violations and proposal.
@@ -48,7 +45,7 @@ export function toHistory(traces: WorkloadTraces, sources: HistorySources): Work
       ...pods.map(({ metadata }) => metadata.creationTimestamp),
       ...owned.map(({ creationTimestamp }) => creationTimestamp),
       ...records.map(({ firstObservedTimestamp }) => firstObservedTimestamp),
-      sources.proposal?.metadata.creationTimestamp,
+      proposal?.metadata.creationTimestamp,
     ];
   }
   const status = sources.witness?.status;
@@ -85,9 +82,10 @@ export function findStartMs({ metadata, status }: Pod): number | undefined {
 function findProblem(
   pod: Pod,
   traces: WorkloadTraces,
-  { facts, witness }: HistorySources,
+  { namespace, witness }: HistorySources,
 ): PodProblem | undefined {
-  const { agentNodes, outage, containerEvents } = facts;
+  const { containerEvents } = namespace;
+  const { agentNodes, outage } = namespace.agents;
   const name = pod.spec?.nodeName;
   if (!name || witness === undefined) return undefined;
   const events = containerEvents && eventsOfPod(pod.metadata, name, containerEvents);

@@ -7,7 +7,6 @@ import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
 import { findNarrowedScopes } from '@runtime-enforcer/api/policy/changes/narrowing';
 import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { recordsOf } from '../evidence/links.ts';
 import {
   endUntilReady,
   isUntilReady,
@@ -16,9 +15,7 @@ import {
 import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import type { ObjectMeta } from '@runtime-enforcer/api/resources/object-meta';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import {
   type EnforcementProblem,
   findEnforcementProblem,
@@ -35,14 +32,13 @@ import {
   isDeleted,
   isOfFamily,
   listInjected,
-  listTraces,
+  toTraces,
   toAbsentTraces,
   type WorkloadTraces,
 } from './observed-workloads.ts';
 import { type Finding, findUnreported } from './workload-findings.ts';
 import { subjectsOf, toHistory } from './workload-history.ts';
-import type { WorkloadKey } from '../model/workload-pods.ts';
-import { type WorkloadFacts, workloadKeyOf, workloadOfViolation } from '../model/workload-rows.ts';
+import type { Namespace } from '../model/namespace.ts';
 
 /** The annotation of a policy that records when `protect` last added rules to it. */
 export const RULES_SINCE_ANNOTATION = `${EVIDENCE_ANNOTATION}-since`;
@@ -107,7 +103,7 @@ export function withoutUntilReady(policy: WorkloadPolicy): WorkloadPolicy {
  * only if `question.policy` would switch one of its containers to protect mode. With `question.changesRules`, a
  * container that stays in protect mode counts too.
  */
-export function checkWorkloads(facts: WorkloadFacts, question: ReadinessQuestion): WorkloadCheck[] {
+export function checkWorkloads(facts: Namespace, question: ReadinessQuestion): WorkloadCheck[] {
   return new NamespaceEvidence(facts, question).judgeAll();
 }
 
@@ -120,7 +116,7 @@ export function hasWiderRules(stored: WorkloadPolicy, planned: WorkloadPolicy): 
 }
 
 class NamespaceEvidence {
-  readonly #facts: WorkloadFacts;
+  readonly #facts: Namespace;
   readonly #question: ReadinessQuestion;
   readonly #change: ProtectionChange;
   /**
@@ -129,9 +125,6 @@ class NamespaceEvidence {
    */
   readonly #waiting: WorkloadPolicySpec;
   readonly #traces: readonly WorkloadTraces[];
-  readonly #proposals: ReadonlyMap<WorkloadKey, WorkloadPolicyProposal>;
-  /** The violations that the namespace's other policies have reported in monitor mode, by workload. */
-  readonly #otherRecords: ReadonlyMap<WorkloadKey, readonly ViolationRecord[]>;
   readonly #policiesAfter: readonly WorkloadPolicy[];
   /**
    * Whether the policy that is now in the cluster may allow more than the planned rules. Its violations may then miss
@@ -145,7 +138,7 @@ class NamespaceEvidence {
   readonly #histories = new Map<WorkloadTraces, WorkloadHistory>();
   #sidecars: readonly ContainerImage[] | undefined;
 
-  constructor(facts: WorkloadFacts, question: ReadinessQuestion) {
+  constructor(facts: Namespace, question: ReadinessQuestion) {
     const { policy, witness, rulesSinceMs = 0, leastObservedMs = 0 } = question;
     const stored = facts.policies.find(({ metadata }) => metadata.name === policy.metadata.name);
     const others = facts.policies.filter((each) => each !== stored);
@@ -166,13 +159,10 @@ class NamespaceEvidence {
       nowMs: clusterNowMs(),
     };
     this.#waiting = { ...policy.spec, exceptions: stored?.spec.exceptions?.filter(isUntilReady) ?? [] };
-    this.#traces = listTraces(facts, witness === undefined ? [] : recordsOf(witness));
-    this.#proposals = new Map(facts.proposals.map((each) => [workloadKeyOf(each), each]));
-    const otherRecords = facts.policies.filter((each) => each !== witness).flatMap(recordsOf);
-    this.#otherRecords = Map.groupBy(
-      otherRecords.filter(({ action }) => action === 'monitor'),
-      workloadOfViolation,
-    );
+    this.#traces = facts.workloads.flatMap((workload) => {
+      const records = witness === undefined ? [] : workload.recordsOf(witness);
+      return (workload.exists || records.length > 0) && !workload.isExempt ? toTraces(workload, records) : [];
+    });
     this.#policiesAfter = [...others, policy];
     this.#isWitnessBehind =
       witness !== undefined && rulesSinceMs !== Infinity && hasWiderRules(witness, policy);
@@ -200,7 +190,7 @@ class NamespaceEvidence {
    * of its containers to protect mode, nor changes the rules (`changesRules`) while a container stays in protect mode.
    */
   #judge(traces: WorkloadTraces): WorkloadCheck | undefined {
-    const { key, workload, object, pods, records, containers } = traces;
+    const { workload, object, pods, records, containers } = traces;
     const { policy, changesRules = false } = this.#question;
     const { before, after, rulesSinceMs } = this.#change;
     const deniesIn = (spec: typeof before, [container, image]: ContainerImage): boolean =>
@@ -210,12 +200,16 @@ class NamespaceEvidence {
     const affected = monitored.filter((each) => deniesIn(after, each));
     if (affected.length === 0) return undefined;
 
-    const subject = { key, object, pods, template: object?.template };
+    const subject = this.#facts.workload(workload);
     const sources = { policy, policies: this.#policiesAfter };
-    const ofOthers = (this.#otherRecords.get(key) ?? []).map((exec): Finding => ({
-      source: 'violation',
-      exec,
-    }));
+    const ofOthers = subject.violations
+      .filter((each) => each.policy !== this.#question.witness && each.record.action === 'monitor')
+      .map(({ record }): Finding => ({ source: 'violation', exec: record }));
+    const unreported = findUnreported(
+      sources,
+      { ref: workload, pods, template: object?.template },
+      subject.proposal,
+    );
     const readiness = checkReadiness(this.#change, {
       ...this.#historyOf(traces),
       naming: traces.naming,
@@ -223,7 +217,7 @@ class NamespaceEvidence {
       relatives: this.#listRelatives(traces).map((each) => this.#historyOf(each)),
       statusProblem: this.#findStatusProblem(traces),
       records,
-      otherExecs: [...findUnreported(sources, subject, this.#proposals.get(key)), ...ofOthers],
+      otherExecs: [...unreported, ...ofOthers],
       enteredContainers: findEntered(object === undefined ? pods : [object.template, ...pods]),
     });
     const namespace = this.#facts.name;
@@ -279,11 +273,7 @@ class NamespaceEvidence {
   }
 
   #historyOf(traces: WorkloadTraces): WorkloadHistory {
-    const sources = {
-      facts: this.#facts,
-      witness: this.#question.witness,
-      proposal: this.#proposals.get(traces.key),
-    };
+    const sources = { namespace: this.#facts, witness: this.#question.witness };
     const history = this.#histories.get(traces) ?? toHistory(traces, sources);
     this.#histories.set(traces, history);
     return history;
@@ -292,7 +282,7 @@ class NamespaceEvidence {
   #findStatusProblem(traces: WorkloadTraces): EnforcementProblem | undefined {
     const { witness } = this.#question;
     if (this.#isWitnessBehind) return NOT_COPIED;
-    const facts = { node: undefined, outage: this.#facts.outage, subjects: subjectsOf(traces) };
+    const facts = { node: undefined, outage: this.#facts.agents.outage, subjects: subjectsOf(traces) };
     return witness && findEnforcementProblem(facts, [witness]);
   }
 }

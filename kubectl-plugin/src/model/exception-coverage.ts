@@ -14,9 +14,9 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { imagesOf, toPodContainers } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
-import { ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';
-import { findWorkloadOf, type PodOwners, readPodOwners } from '../cluster/pod-owners.ts';
-import { findAgents, listPolicies } from './protection-facts.ts';
+import type { Namespace } from './namespace.ts';
+import { ClusterReader } from '../cluster/cluster-reader.ts';
+import { readNamespaces } from './namespace-reader.ts';
 
 /**
  * A container of an unfinished pod, paired with one policy that applies to it. Each further policy has its own pair,
@@ -33,41 +33,35 @@ export interface ExceptionHolder {
   readonly policy: string;
 }
 
-export interface CoverageFacts {
-  readonly pods: readonly Pod[];
-  readonly policies: Iterable<WorkloadPolicy>;
-  readonly owners?: PodOwners | undefined;
-  readonly productNamespaces?: ReadonlySet<string> | undefined;
-}
-
 /** The containers to which policies apply, grouped by namespace. */
 export type CheckedContainers = ReadonlyMap<string, readonly CheckedContainer[]>;
 
-export function listCheckedContainers(facts: CoverageFacts): CheckedContainers {
-  const policiesIn = Map.groupBy(facts.policies, ({ metadata }) => metadata.namespace);
-  const podsIn = Map.groupBy(facts.pods, ({ metadata }) => metadata.namespace ?? '');
-  const result = new Map<string, CheckedContainer[]>();
-  for (const [namespace, pods] of podsIn) {
-    const policies = policiesIn.get(namespace) ?? [];
-    const implicit = summarizePolicies(policies);
-    const checked: CheckedContainer[] = [];
-    for (const pod of pods.filter((each) => !isFinished(each))) {
-      const labels = labelsOf(pod);
-      const binding = readPolicyBinding(labels);
-      const name = binding.kind === 'policy' ? binding.policyName : undefined;
-      const named = policies.find(({ metadata }) => metadata.name === name);
-      const place = { labels, isProductPod: isProductPod({ namespace, labels }, facts.productNamespaces) };
-      const workload = findWorkloadOf(pod, facts.owners);
-      const images = new Map(imagesOf(pod));
-      for (const container of toPodContainers(pod).active) {
-        for (const { policy, role } of selectPolicies({ ...place, container }, named, implicit).applied)
-          if (role !== 'trial')
-            checked.push({ pod, policy, container, workload, image: images.get(container) });
-      }
+export function listCheckedContainers(namespaces: readonly Namespace[]): CheckedContainers {
+  return new Map(namespaces.map((each) => [each.name, listCheckedIn(each)]));
+}
+
+function listCheckedIn(namespace: Namespace): CheckedContainer[] {
+  const { name, policies, pods = [], agents } = namespace;
+  const implicit = summarizePolicies(policies);
+  const checked: CheckedContainer[] = [];
+  for (const pod of pods.filter((each) => !isFinished(each))) {
+    const labels = labelsOf(pod);
+    const binding = readPolicyBinding(labels);
+    const labelled = binding.kind === 'policy' ? binding.policyName : undefined;
+    const named = policies.find(({ metadata }) => metadata.name === labelled);
+    const place = {
+      labels,
+      isProductPod: isProductPod({ namespace: name, labels }, agents.productNamespaces),
+    };
+    const workload = namespace.refOfPod(pod);
+    const images = new Map(imagesOf(pod));
+    for (const container of toPodContainers(pod).active) {
+      for (const { policy, role } of selectPolicies({ ...place, container }, named, implicit).applied)
+        if (role !== 'trial')
+          checked.push({ pod, policy, container, workload, image: images.get(container) });
     }
-    result.set(namespace, checked);
   }
-  return result;
+  return checked;
 }
 
 /**
@@ -78,14 +72,9 @@ export async function fetchCheckedContainers(
   client: ApiClient,
   namespace: string | undefined,
 ): Promise<CheckedContainers | undefined> {
-  const [pods, policies, { productNamespaces }] = await Promise.all([
-    listObjects(client, PODS, namespace).catch(ignoreForbidden),
-    listPolicies(client, namespace).catch(ignoreForbidden),
-    findAgents(client),
-  ]);
-  if (pods === undefined || policies === undefined) return undefined;
-  const owners = await readPodOwners(client, pods);
-  return listCheckedContainers({ pods, policies, owners, productNamespaces });
+  const needs = { pods: 'optional', policies: 'optional', agents: 'installed' } as const;
+  const { all, forbidden } = await readNamespaces(new ClusterReader(client), namespace, needs);
+  return forbidden.length > 0 ? undefined : listCheckedContainers(all);
 }
 
 /**

@@ -14,14 +14,7 @@ import {
 import { readPodOwners } from '../cluster/pod-owners.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { Namespace } from './namespace.ts';
-import {
-  errorsOf,
-  findAgents,
-  findContainerEvents,
-  findInstallation,
-  isParsed,
-  orError,
-} from './protection-facts.ts';
+import { errorsOf, findAgents, findContainerEvents, findInstallation, orError } from './protection-facts.ts';
 import { hasUnlistedOwner, toWorkloadObject, workloadSelector } from './workload-pods.ts';
 
 /** If the user may not list a resource, `required` throws the ApiError, and `optional` notes it in `forbidden`. */
@@ -43,6 +36,13 @@ export interface Needs {
 }
 
 export const PODS_AND_OBJECTS: Needs = { pods: 'optional', objects: 'optional' };
+export const EVERYTHING: Needs = {
+  ...PODS_AND_OBJECTS,
+  policies: 'required',
+  proposals: 'optional',
+  events: 'optional',
+  agents: 'serving',
+};
 
 export interface Namespaces {
   /** The namespaces that have a pod, a workload, a policy or a proposal, sorted by name. */
@@ -110,19 +110,17 @@ export async function readNamespaces(
   const proposalsIn = Map.groupBy(proposals, ({ object }) => namespaceOf(object));
   const eventsIn = Map.groupBy(events ?? [], ({ podNamespace }) => podNamespace);
   function create(name: string): Namespace {
-    const ownPolicies = (policiesIn.get(name) ?? []).map(({ parsed }) => parsed);
-    const ownProposals = (proposalsIn.get(name) ?? []).map(({ parsed }) => parsed);
     return new Namespace({
       name,
       objects: objectsIn.get(name),
       pods: pods && (podsIn.get(name) ?? []),
       owners,
-      policies: ownPolicies.filter(isParsed),
-      proposals: ownProposals.filter(isParsed),
+      policies: policiesIn.get(name)?.map(({ parsed }) => parsed),
+      storedPolicies: policiesIn.get(name)?.map(({ object }) => object),
+      proposals: proposalsIn.get(name)?.map(({ parsed }) => parsed),
       containerEvents: events && (eventsIn.get(name) ?? []),
       agents,
       forbidden,
-      unreadable: errorsOf([...ownPolicies, ...ownProposals]),
     });
   }
   const names = new Set([podsIn, objectsIn, policiesIn, proposalsIn].flatMap((each) => [...each.keys()]));

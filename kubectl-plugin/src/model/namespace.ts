@@ -12,6 +12,7 @@ import {
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { type ContainerEvent, imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { isFinished, type Pod } from '../base/kube-types.ts';
 import { PROPOSALS } from '../cluster/objects.ts';
 import { findWorkloadOf, type PodOwners, toOwnerKey } from '../cluster/pod-owners.ts';
@@ -20,6 +21,7 @@ import { findImageReason, type WorkloadContainer, type WorkloadOrigin } from '..
 import { type AgentFacts, assessPods, type PodAndState } from './pod-protection.ts';
 import { isPartOfOwner, toWorkloadKey, Workload, type WorkloadViolation } from './workload.ts';
 import type { WorkloadObject } from './workload-pods.ts';
+import { errorsOf, isParsed } from './protection-facts.ts';
 
 /** The objects of one namespace. A list that is left out was not read. */
 export interface NamespaceContents {
@@ -29,12 +31,13 @@ export interface NamespaceContents {
   readonly pods?: readonly Pod[] | undefined;
   /** The owners of pods that are not in `objects`, such as the ReplicaSets of Deployments. */
   readonly owners?: PodOwners | undefined;
-  readonly policies?: readonly WorkloadPolicy[] | undefined;
-  readonly proposals?: readonly WorkloadPolicyProposal[] | undefined;
+  /** An Error stands for a policy or a proposal that cannot be parsed. */
+  readonly policies?: readonly (WorkloadPolicy | Error)[] | undefined;
+  readonly storedPolicies?: readonly KubeObject[] | undefined;
+  readonly proposals?: readonly (WorkloadPolicyProposal | Error)[] | undefined;
   readonly containerEvents?: readonly ContainerEvent[] | undefined;
   readonly agents?: AgentFacts | undefined;
   readonly forbidden?: readonly string[] | undefined;
-  readonly unreadable?: readonly Error[] | undefined;
 }
 
 type RecordedContainer = Pick<ViolationRecord, 'containerName' | 'image'>;
@@ -57,6 +60,8 @@ export class Namespace {
   readonly pods: readonly Pod[] | undefined;
   /** A policy whose spec cannot be parsed is included, and is marked as `unreadable`. */
   readonly policies: readonly WorkloadPolicy[];
+  /** The policies as the API server has them, for a command that will write one. */
+  readonly storedPolicies: readonly KubeObject[];
   readonly proposals: readonly WorkloadPolicyProposal[];
   /** The agents' Events about containers. It is undefined if they were not read or may not be listed. */
   readonly containerEvents: readonly ContainerEvent[] | undefined;
@@ -65,22 +70,25 @@ export class Namespace {
   readonly forbidden: readonly string[];
   /** One error for each policy, proposal or status that cannot be parsed. */
   readonly unreadable: readonly Error[];
+  readonly unreadableProposals: readonly Error[];
   readonly #objectsByKey: ReadonlyMap<string, WorkloadObject>;
   readonly #owners: PodOwners;
   #index: { byKey: ReadonlyMap<string, Workload>; keyOf: (record: RecordedWorkload) => string } | undefined;
   #runsOnce: ReadonlyMap<string, boolean> | undefined;
 
   constructor(contents: NamespaceContents) {
-    const { name, objects = [], owners } = contents;
+    const { name, objects = [], owners, policies = [], proposals = [] } = contents;
     this.name = name;
     this.objects = objects;
     this.pods = contents.pods;
-    this.policies = contents.policies ?? [];
-    this.proposals = contents.proposals ?? [];
+    this.policies = policies.filter(isParsed);
+    this.storedPolicies = contents.storedPolicies ?? [];
+    this.proposals = proposals.filter(isParsed);
     this.containerEvents = contents.containerEvents;
     this.agents = contents.agents ?? { agentNodes: undefined };
     this.forbidden = contents.forbidden ?? [];
-    this.unreadable = contents.unreadable ?? [];
+    this.unreadableProposals = errorsOf(proposals);
+    this.unreadable = [...errorsOf(policies), ...this.unreadableProposals];
     this.#objectsByKey = new Map(objects.map((each) => [toWorkloadKey(each), each]));
     const listed = new Map(
       objects.map((each) => [toOwnerKey(name, each.kind, each.name), { controller: each.owner }]),
@@ -103,6 +111,11 @@ export class Namespace {
   /** The workloads that have unfinished pods, followed by those that may get pods later. */
   get activeWorkloads(): readonly Workload[] {
     return this.workloads.filter(({ isActive }) => isActive);
+  }
+
+  /** All pods, followed by the pod templates of all {@link objects}. */
+  get specs(): readonly Pod[] {
+    return [...(this.pods ?? []), ...this.objects.map(({ template }) => template)];
   }
 
   /** Returns the workload with this kind and name. If nothing is known about it, the result has no object or pods. */
@@ -128,9 +141,12 @@ export class Namespace {
     return findWorkloadOf(pod, this.#owners);
   }
 
-  /** Returns the state of each of these pods or pod templates under the namespace's policies, in the same order. */
-  statesOf(pods: readonly Pod[]): readonly PodAndState[] {
-    const policies = new Map(this.policies.map((each) => [toPolicyKey(each.metadata), each]));
+  /**
+   * Returns the state of each of these pods or pod templates under the policies of the namespace, in the same order.
+   * @param given other versions of those policies, such as the versions that a command will write
+   */
+  statesOf(pods: readonly Pod[], given = this.policies): readonly PodAndState[] {
+    const policies = new Map(given.map((each) => [toPolicyKey(each.metadata), each]));
     const { containerEvents } = this;
     return assessPods({ ...this.agents, containerEvents, pods, policies, owners: this.#owners });
   }
@@ -234,6 +250,19 @@ export class Namespace {
       if (owner !== undefined && kind === 'Job') note(owner, 'Never');
     return runsOnce;
   }
+}
+
+/** Builds a Namespace for each namespace that has one of these pods. */
+export function toNamespaces(all: {
+  readonly pods: readonly Pod[];
+  readonly policies: readonly WorkloadPolicy[];
+  readonly owners?: PodOwners | undefined;
+}): Namespace[] {
+  const policiesIn = Map.groupBy(all.policies, ({ metadata }) => metadata.namespace);
+  return Array.from(
+    Map.groupBy(all.pods, ({ metadata }) => metadata.namespace ?? ''),
+    ([name, pods]) => new Namespace({ name, pods, policies: policiesIn.get(name), owners: all.owners }),
+  );
 }
 
 /** Returns the workload that a violation names, or its pod if it names none. */

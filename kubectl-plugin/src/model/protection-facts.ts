@@ -32,12 +32,8 @@ import {
   POLICIES,
   policyOrOutlineOf,
   specErrorOf,
-  proposalOf,
-  PROPOSALS,
   statusErrorOf,
 } from '../cluster/objects.ts';
-import { listWorkloads } from './workload-pods.ts';
-import type { WorkloadFacts } from './workload-rows.ts';
 import { readPodOwners } from '../cluster/pod-owners.ts';
 
 export const HIDDEN_EVENTS_WARNING =
@@ -181,52 +177,6 @@ export function toAgentFacts(
     productNamespaces,
     outage,
     installedNodes,
-  };
-}
-
-/**
- * Reads the workloads, pods, policies, proposals and Events of one namespace, or of all if `namespace` is undefined.
- * `note` receives a message for each object or status that cannot be parsed.
- */
-export async function fetchWorkloadFacts(
-  client: ApiClient,
-  namespace: string | undefined,
-  note: (line: string) => void,
-) {
-  const byNamespace = <T extends { readonly metadata: { readonly namespace: string } }>(
-    objects: readonly KubeObject[],
-    parse: (object: KubeObject) => T,
-  ) => {
-    const results = objects.map(orError(parse));
-    for (const error of errorsOf(results)) note(reportError(error).text);
-    return Map.groupBy(results.filter(isParsed), ({ metadata }) => metadata.namespace);
-  };
-  // Parse each list as soon as it arrives, while the other requests are still under way.
-  const [policiesIn, proposalsIn, listed, agents, events] = await Promise.all([
-    listObjects(client, POLICIES, namespace).then((objects) => byNamespace(objects, policyOrOutlineOf)),
-    listObjects(client, PROPOSALS, namespace).then(
-      (objects) => byNamespace(objects, proposalOf),
-      ignoreForbidden,
-    ),
-    listWorkloads(client, namespace),
-    findAgents(client),
-    findContainerEvents(client, namespace),
-  ]);
-  const eventsIn = events && Map.groupBy(events, ({ podNamespace }) => podNamespace);
-  return {
-    /** The resources that the user may not list. */
-    forbidden: proposalsIn === undefined ? [...listed.forbidden, PROPOSALS.plural] : listed.forbidden,
-    namespaces: [...new Set([...listed.namespaces, ...policiesIn.keys(), ...(proposalsIn?.keys() ?? [])])]
-      .sort()
-      .map((name): WorkloadFacts => ({
-        ...listed.of(name),
-        ...agents,
-        name,
-        policies: policiesIn.get(name) ?? [],
-        proposals: proposalsIn?.get(name) ?? [],
-        areProposalsHidden: proposalsIn === undefined,
-        containerEvents: eventsIn === undefined ? undefined : (eventsIn.get(name) ?? []),
-      })),
   };
 }
 

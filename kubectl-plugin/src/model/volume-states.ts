@@ -3,8 +3,8 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { mountOf } from './pod-volumes.ts';
-import { groupByWorkload, listWorkloads } from './workload-pods.ts';
-import { workloadOfViolation } from './workload-rows.ts';
+import { ClusterReader } from '../cluster/cluster-reader.ts';
+import { PODS_AND_OBJECTS, readNamespace } from './namespace-reader.ts';
 
 interface SelectedViolations {
   readonly records: readonly ViolationRecord[];
@@ -24,14 +24,10 @@ export async function withVolumeStates(
   const { records, policies } = violations;
   if ([...records, ...policies.flatMap(recordsOf)].every(({ fileState }) => fileState !== undefined))
     return violations;
-  const listed = (await listWorkloads(client, namespace)).of(namespace);
-  const unfinished = groupByWorkload(listed);
-  // `groupByWorkload` leaves out finished pods and Jobs, whose violations are still listed.
+  const listed = await readNamespace(new ClusterReader(client), namespace, PODS_AND_OBJECTS);
   const pods = new Map(listed.pods?.map((pod) => [pod.metadata.name, pod]));
-  const templates = new Map(listed.workloads.map(({ key, template }) => [key, template]));
   function mark(record: ViolationRecord): ViolationRecord {
-    const workload = workloadOfViolation(record);
-    const pod = pods.get(record.podName) ?? unfinished.get(workload)?.pods[0] ?? templates.get(workload);
+    const pod = pods.get(record.podName) ?? listed.workloadOfRecord(record).podsOrTemplate[0];
     const mount = mountOf(pod?.spec, record.containerName, record.executablePath);
     return mount?.isReadOnly === false ? { fileState: 'Volume', ...record } : record;
   }

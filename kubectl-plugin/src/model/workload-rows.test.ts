@@ -4,7 +4,8 @@ import { describe, expect, it } from 'vitest';
 import { policyOf } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
 import { toWorkloadObject } from './workload-pods.ts';
-import { describeWorkloads, type WorkloadFacts } from './workload-rows.ts';
+import { describeWorkloads } from './workload-rows.ts';
+import { Namespace, type NamespaceContents } from './namespace.ts';
 
 const namespace = 'shop';
 const BOUND = { [POLICY_LABEL]: 'deploy-web' };
@@ -45,23 +46,25 @@ function workload(operand: string, labels = {}, metadata = {}) {
   );
 }
 
-function rowsOf(facts: Partial<WorkloadFacts>) {
-  return describeWorkloads({
-    name: namespace,
-    policies: [PROTECTING],
-    proposals: [],
-    workloads: [],
-    pods: [],
-    agentNodes: new Set(['node-1']),
-    containerEvents: [],
-    ...facts,
-  }).map(({ row }) => row);
+function rowsOf(facts: Partial<NamespaceContents>) {
+  return describeWorkloads(
+    new Namespace({
+      name: namespace,
+      policies: [PROTECTING],
+      proposals: [],
+      objects: [],
+      pods: [],
+      agents: { agentNodes: new Set(['node-1']) },
+      containerEvents: [],
+      ...facts,
+    }),
+  ).map(({ row }) => row);
 }
 
 describe('the state of a workload', () => {
   const withSidecar = [pod('a', BOUND, ['app', 'proxy'])];
 
-  it.each<[string, Partial<WorkloadFacts>, object]>([
+  it.each<[string, Partial<NamespaceContents>, object]>([
     ['bound pods', { pods: [pod('a', BOUND), pod('b', BOUND)] }, { state: 'protected', pods: 2, note: '' }],
     [
       'an unfinished rollout',
@@ -84,7 +87,7 @@ describe('the state of a workload', () => {
       { state: 'monitored', policies: [{ name: 'default', role: 'default' }] },
     ],
     ['a missing policy', { pods: [pod('a', BOUND)], policies: [] }, { state: 'notEnforceable' }],
-    ['no agent', { pods: [pod('a', BOUND)], agentNodes: new Set() }, { state: 'unknown' }],
+    ['no agent', { pods: [pod('a', BOUND)], agents: { agentNodes: new Set() } }, { state: 'unknown' }],
     [
       'its own policy in monitor mode, under one for all pods',
       {
@@ -104,7 +107,7 @@ describe('the state of a workload', () => {
       {
         pods: [pod('a', { [PRODUCT_LABEL]: PRODUCT })],
         policies: [ALL_PODS],
-        productNamespaces: new Set([namespace]),
+        agents: { agentNodes: new Set(['node-1']), productNamespaces: new Set([namespace]) },
       },
       { state: 'exempt', policies: [] },
     ],
@@ -113,10 +116,10 @@ describe('the state of a workload', () => {
       { pods: [pod('a', { [PRODUCT_LABEL]: PRODUCT })] },
       { state: 'withoutPolicy' },
     ],
-    ['no pods', { workloads: [workload('deploy/web', BOUND)] }, { state: 'protected', pods: 0 }],
+    ['no pods', { objects: [workload('deploy/web', BOUND)] }, { state: 'protected', pods: 0 }],
     [
       'an unused policy',
-      { workloads: [workload('deploy/web')] },
+      { objects: [workload('deploy/web')] },
       { state: 'withoutPolicy', unboundPolicy: 'deploy-web' },
     ],
   ])('with %s', (_, facts, expected) => {
@@ -141,7 +144,7 @@ describe('the state of a workload', () => {
   it('counts the ReplicaSets of a custom resource for their owner', () => {
     const workloads = ['rs/a', 'rs/b'].map((each) => workload(each, {}, ownedBy('Rollout', 'web')));
     const pods: KubeObject[] = [{ metadata: { name: 'a', ...ownedBy('ReplicaSet', 'a') } }];
-    expect(rowsOf({ workloads, pods })).toMatchObject([{ kind: 'Rollout', name: 'web', pods: 1 }]);
+    expect(rowsOf({ objects: workloads, pods })).toMatchObject([{ kind: 'Rollout', name: 'web', pods: 1 }]);
   });
 
   it('counts the pods of a Job for its CronJob, and omits finished Jobs', () => {
@@ -151,6 +154,8 @@ describe('the state of a workload', () => {
       workload('job/done'),
     ];
     const pods: KubeObject[] = [{ metadata: { name: 'a', ...ownedBy('Job', 'backup-1') } }];
-    expect(rowsOf({ workloads, pods })).toMatchObject([{ kind: 'CronJob', name: 'backup', pods: 1 }]);
+    expect(rowsOf({ objects: workloads, pods })).toMatchObject([
+      { kind: 'CronJob', name: 'backup', pods: 1 },
+    ]);
   });
 });

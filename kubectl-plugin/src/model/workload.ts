@@ -107,6 +107,12 @@ export class Workload {
     return this.object !== undefined && this.object.kind !== 'Job' && !isPartOfOwner(this.object);
   }
 
+  /** Whether an object, a Job or a pod of the workload was listed. Otherwise it is known only by its name. */
+  get exists(): boolean {
+    if (this.object !== undefined && !isPartOfOwner(this.object)) return true;
+    return this.allPods.length > 0 || this.owned.some(isPartOfOwner);
+  }
+
   /** Whether this is one of Runtime Enforcer's own workloads, to which no policy applies. */
   get isExempt(): boolean {
     const labels = labelsOf(this.allSpecs[0] ?? {});

@@ -13,9 +13,9 @@ import { templatePolicy, type WorkloadName, type WorkloadResource } from '../clu
 import { shortList } from '../output/named.ts';
 import { hasRollouts, progressOf } from '../model/rollout-progress.ts';
 import { findStall } from '../views/workloads/stalled-rollout.ts';
-import { groupByWorkload } from '../model/workload-pods.ts';
 import type { Progress, Wait } from './plan.ts';
 import { UNDONE_REMEDY } from './waits.ts';
+import { Namespace } from '../model/namespace.ts';
 
 /**
  * How long the command at least watches a changed policy label. An operator that owns the workload may restore the old
@@ -95,7 +95,7 @@ export async function listOwnPods(
 ): Promise<readonly Pod[]> {
   const selector = Array.from(textsOf(workload.spec?.selector?.matchLabels), (pair) => pair.join('=')).join();
   const pods = await listObjects(client, PODS, namespace, selector).catch(ignoreForbidden);
-  return groupByWorkload({ pods, workloads: [] }).get(`${kind}/${workload.metadata.name}`)?.pods ?? [];
+  return new Namespace({ name: namespace, pods }).workload({ kind, name: workload.metadata.name }).pods;
 }
 
 async function listFailedCreations(

@@ -9,10 +9,11 @@ import type { FileFacts } from '@runtime-enforcer/api/resources/file-state';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { policyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
-import { groupByWorkload, listWorkloads } from '../../../kubectl-plugin/src/model/workload-pods.ts';
 import { type Attempt, CONTAINER, INIT_VOLUME, SHELL, VOLUMES } from './node-protocol.ts';
 import { resultKey } from './record-ledger.ts';
 import { CLUSTER_POLICIES, type Finding, policiesPath, type Scene } from './scene.ts';
+import { ClusterReader } from '../../../kubectl-plugin/src/cluster/cluster-reader.ts';
+import { PODS_AND_OBJECTS, readNamespace } from '../../../kubectl-plugin/src/model/namespace-reader.ts';
 
 /** A pod, with the name under which `workloads` lists it. */
 interface ListedPod {
@@ -71,9 +72,8 @@ export async function checkFileTools(scene: Scene): Promise<readonly Finding[]> 
 }
 
 async function listPods({ cluster, namespace }: Scene): Promise<readonly ListedPod[]> {
-  const groups = groupByWorkload((await listWorkloads(cluster.client, namespace)).of(namespace));
-  return [...groups].flatMap(([key, { pods }]) => {
-    const [kind = '', name = ''] = key.split('/');
+  const listed = await readNamespace(new ClusterReader(cluster.client), namespace, PODS_AND_OBJECTS);
+  return listed.activeWorkloads.flatMap(({ ref: { kind, name }, pods }) => {
     return pods.map((pod) => ({
       name: pod.metadata.name,
       labels: new Map(Object.entries(pod.metadata.labels ?? {})),

@@ -8,7 +8,7 @@ import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { policyOf, withSpec } from '../../cluster/objects.ts';
 import { kernelPaths, volumeMounts } from '../../model/pod-volumes.ts';
-import type { NamespaceWorkloads } from '../../model/workload-pods.ts';
+import type { Namespace } from '../../model/namespace.ts';
 
 /** The name of the default policies that the plugin created up to 0.9.2. A conversion keeps that name. */
 export const NAMESPACE_POLICY = 'namespace-default';
@@ -32,8 +32,8 @@ const DERIVED_ANNOTATION = `${GROUP}/derived-entries`;
  * Returns the paths and patterns that would allow the scripts on the volumes of a namespace. It reads pod templates as
  * well as pods, because a CronJob or a workload with zero replicas may have no pod at the moment.
  */
-function listVolumeEntries({ pods = [], workloads }: NamespaceWorkloads): readonly string[] {
-  const scripts = [...pods, ...workloads.map(({ template }) => template)]
+function listVolumeEntries({ specs }: Namespace): readonly string[] {
+  const scripts = specs
     .flatMap(({ spec }) => volumeMounts(spec))
     .filter(({ content }) => content === 'scripts');
   const entries: string[] = [];
@@ -67,12 +67,12 @@ export function createImagePolicy(namespace: string, settings: Settings): KubeOb
 /**
  * Turns the default policy of a namespace into a policy for all its pods. The paths and patterns for the scripts on
  * volumes are replaced by `readOnlyVolumes: Allow`. If the policy lacks {@link DERIVED_ANNOTATION}, they are derived
- * from the volumes of `workloads`. Rules with an explicit `readOnlyVolumes: Deny` stay as they are.
+ * from the volumes in `namespace`. Rules with an explicit `readOnlyVolumes: Deny` stay as they are.
  */
-export function toAllPods(policy: KubeObject, workloads: NamespaceWorkloads): KubeObject {
+export function toAllPods(policy: KubeObject, namespace: Namespace): KubeObject {
   const { spec } = policyOf(policy);
   const listed = policy.metadata.annotations?.[DERIVED_ANNOTATION]?.split('\n');
-  const derived = new Set(listed ?? listVolumeEntries(workloads));
+  const derived = new Set(listed ?? listVolumeEntries(namespace));
   const convert = (rules: ContainerRules): ContainerRules => {
     if (!hasImageFiles(rules) || rules.executables.readOnlyVolumes === 'Deny') return rules;
     const { allowed, allowedPatterns = [] } = rules.executables;

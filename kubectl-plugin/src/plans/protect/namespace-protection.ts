@@ -18,18 +18,18 @@ import {
   describeShellRule,
   describeNext,
   type Evidence,
-  type NamespaceState,
   isOnlyProtectMode,
   toBlindProtection,
   type PolicyWrite,
   type Protection,
   type ProtectionDraft,
-  readNamespaces,
 } from './protection-writes.ts';
 import { rulesSinceOf } from '../../forecast/workload-readiness.ts';
 import { planDraft } from './protection-plan.ts';
 import { toGradualEdit } from './gradual-protection.ts';
 import { awaitPolicy } from '../waits.ts';
+import type { Namespace } from '../../model/namespace.ts';
+import { EVERYTHING, readNamespace } from '../../model/namespace-reader.ts';
 
 /** Builds the plan of `protect namespace`, which gives each named namespace a policy for all its pods. */
 export async function planNamespaceProtection(
@@ -37,7 +37,7 @@ export async function planNamespaceProtection(
   names: readonly string[],
   protection: Protection,
 ): Promise<Plan> {
-  return await planDraft(connection, () => readDraft(connection, names, protection), protection);
+  return await planDraft(connection, (current) => readDraft(current, names, protection), protection);
 }
 
 async function readDraft(
@@ -45,8 +45,8 @@ async function readDraft(
   names: readonly string[],
   protection: Protection,
 ): Promise<ProtectionDraft> {
-  const namespaces: NamespaceState[] = [];
-  for (const name of names) namespaces.push((await readNamespaces(connection, name))(name));
+  const namespaces: Namespace[] = [];
+  for (const name of names) namespaces.push(await readNamespace(connection.reader, name, EVERYTHING));
   const toWrites = ({ converted, ...answers }: Answers) =>
     namespaces.map((state) =>
       toNamespaceWrite(connection, state, { ...protection, converts: converted.includes(state) }, answers),
@@ -70,7 +70,7 @@ async function readDraft(
  */
 export function toNamespaceWrite(
   connection: Connection,
-  state: NamespaceState,
+  state: Namespace,
   { mode, converts, additions }: Protection,
   { exceptions, round }: Omit<Answers, 'converted'>,
 ): PolicyWrite {
@@ -78,7 +78,7 @@ export function toNamespaceWrite(
   const previous = converts ? namespaceDefault : namespaceWide;
   const name = previous?.metadata.name ?? IMAGE_POLICY;
   const handle = objectAt({ ...connection, namespace: state.name }, POLICIES, name);
-  const existing = state.objects.find(({ metadata }) => metadata.name === name);
+  const existing = state.storedPolicies.find(({ metadata }) => metadata.name === name);
   if (previous === undefined && existing !== undefined) {
     throw new PluginError(
       `${handle.title} already exists, but does not apply to all pods of the namespace`,
@@ -126,7 +126,7 @@ export function toNamespaceWrite(
     current,
     change,
     mode: policy.spec.mode,
-    targets: [{ ...state, policy }],
+    targets: [{ namespace: state, policy }],
     evidence,
     rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous.metadata),
     restartsEvidence: isUntried,

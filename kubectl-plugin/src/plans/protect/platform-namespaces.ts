@@ -1,7 +1,6 @@
 // Builds the warning of `protect cluster` about namespaces on which the nodes may depend: those of OpenShift, and those
 // with a privileged DaemonSet. The warning includes a command that leaves them out of the policy.
 import type { V1APIGroupList } from '@kubernetes/client-node';
-import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import { NAMESPACE_NAME_LABEL, requirementsOf } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { Requirement } from '@runtime-enforcer/api/policy/label-requirement';
 import type {
@@ -9,17 +8,15 @@ import type {
   NamespaceSelector,
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { labelsOf, listOf, type Pod, unchecked } from '../../base/kube-types.ts';
+import { listOf, type Pod, unchecked } from '../../base/kube-types.ts';
 import { indentLine } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { shellWord } from '../../output/shell-word.ts';
-import { findInstallation } from '../../model/protection-facts.ts';
-import { groupByWorkload, parseWorkloadKey } from '../../model/workload-pods.ts';
 import { clusterScope } from './namespace-policy.ts';
 import { pluginPrefix } from '../../base/programs.ts';
-import type { NamespaceState } from './protection-writes.ts';
+import type { Namespace } from '../../model/namespace.ts';
 
 /** A cluster that serves this API group is taken to be OpenShift. The Helm chart uses the same test. */
 const OPENSHIFT_GROUP = 'security.openshift.io';
@@ -33,7 +30,7 @@ const OPENSHIFT_NAME = /^openshift(?:-|$)/;
 export async function previewPlatform(
   client: ApiClient,
   policy: ClusterWorkloadPolicy,
-  covered: readonly NamespaceState[],
+  covered: readonly Namespace[],
 ): Promise<Warning[]> {
   let platform = covered.map(({ name }) => name).filter((name) => OPENSHIFT_NAME.test(name));
   if (platform.length > 0 && !(await isOpenShift(client))) platform = [];
@@ -42,9 +39,8 @@ export async function previewPlatform(
       ? []
       : [`OpenShift has ${counted(platform.length, 'namespace')}: ${platform.join(', ')}`];
   const names = [...platform];
-  const { productNamespaces } = await findInstallation(client);
   for (const namespace of covered.filter(({ name }) => !platform.includes(name))) {
-    const line = describeNodeAgents(namespace, productNamespaces);
+    const line = describeNodeAgents(namespace);
     if (line === undefined) continue;
     lines.push(line);
     names.push(namespace.name);
@@ -82,17 +78,11 @@ async function isOpenShift(client: ApiClient): Promise<boolean> {
  * Returns a line that names the privileged DaemonSets of a namespace, if it has any. A tenant can run such a DaemonSet
  * too, so the line also counts the other workloads that would go unprotected if the namespace were left out.
  */
-function describeNodeAgents(
-  state: NamespaceState,
-  productNamespaces: ReadonlySet<string> | undefined,
-): string | undefined {
+function describeNodeAgents(state: Namespace): string | undefined {
   const agents: string[] = [];
   let others = 0;
-  for (const [key, { template, pods }] of groupByWorkload(state)) {
-    const pod = template ?? pods[0];
-    if (isProductPod({ namespace: state.name, labels: labelsOf(pod ?? {}) }, productNamespaces)) continue;
-    const { kind, name } = parseWorkloadKey(key);
-    if (kind === 'DaemonSet' && isPrivileged(pod)) agents.push(name);
+  for (const { ref, specs } of state.activeWorkloads.filter(({ isExempt }) => !isExempt)) {
+    if (ref.kind === 'DaemonSet' && isPrivileged(specs[0])) agents.push(ref.name);
     else others++;
   }
   if (agents.length === 0) return undefined;

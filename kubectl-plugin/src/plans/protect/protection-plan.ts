@@ -21,7 +21,6 @@ import { reportGradualRun } from './gradual-protection.ts';
 import { previewSurvey, type Survey, surveyDraft } from './protection-survey.ts';
 import {
   type Answers,
-  type NamespaceState,
   NOTHING_DENIED,
   type PolicyWrite,
   type Protection,
@@ -32,6 +31,7 @@ import { describeCounts } from './readiness-preview.ts';
 import { createWithRules, planRefusalForHelm, writeRules } from '../rules/stricter-rules.ts';
 import { suggestShellExceptions } from './shell-exceptions.ts';
 import { readFreshDraft } from './stale-statuses.ts';
+import type { Namespace } from '../../model/namespace.ts';
 
 /**
  * Builds the plan of `protect cluster` or `protect namespace`. Where they apply, two questions come before the writes:
@@ -39,20 +39,22 @@ import { readFreshDraft } from './stale-statuses.ts';
  */
 export async function planDraft(
   connection: Connection,
-  readDraft: () => Promise<ProtectionDraft>,
+  readDraft: (connection: Connection) => Promise<ProtectionDraft>,
   protection: Protection,
 ): Promise<Plan> {
-  const { client } = connection;
+  const { reader } = connection;
   const { allowsLearned: isAccepted = false, readyAfter } = protection;
   const { draft, refusal } =
-    readyAfter === undefined ? { draft: await readDraft() } : await readFreshDraft(readDraft);
-  const plain = await surveyDraft(client, draft, { exceptions: [], converted: [] }, readyAfter);
+    readyAfter === undefined
+      ? { draft: await readDraft(connection) }
+      : await readFreshDraft(connection, readDraft);
+  const plain = surveyDraft(draft, { exceptions: [], converted: [] }, readyAfter);
   const countsOf = ({ monitored, judged }: Survey): string[] =>
     monitored.size > 0 ? [describeCounts(judged)] : [];
   async function planAnswers(answers: Answers): Promise<Plan> {
     const isPlain = answers.exceptions.length + answers.converted.length === 0;
-    const survey = isPlain ? plain : await surveyDraft(client, draft, answers, readyAfter);
-    const plan = await planWrites(client, draft, survey, protection);
+    const survey = isPlain ? plain : surveyDraft(draft, answers, readyAfter);
+    const plan = await planWrites(reader, draft, survey, protection);
     const changedCounts = countsOf(survey).filter((line) => !countsOf(plain).includes(line));
     return { ...plan, notes: [...changedCounts, ...(plan.notes ?? [])] };
   }
@@ -77,7 +79,7 @@ export async function planDraft(
 }
 
 /** Returns why `--convert` leaves the default policy of a namespace as it is, or undefined if nothing prevents that. */
-function findConversionObstacle({ policies }: NamespaceState): string | undefined {
+function findConversionObstacle({ policies }: Namespace): string | undefined {
   const { namespaceDefault, namespaceWide } = summarizePolicies(policies);
   if (namespaceWide !== undefined)
     return `${quote(namespaceWide.metadata.name)} already applies to all pods there`;
@@ -87,7 +89,7 @@ function findConversionObstacle({ policies }: NamespaceState): string | undefine
   return 'it lacks "imageFiles: All", and so could forbid the programs of pods that have their own policy';
 }
 
-function describeUnconverted(state: NamespaceState): string[] {
+function describeUnconverted(state: Namespace): string[] {
   const { namespaceDefault } = summarizePolicies(state.policies);
   const obstacle = findConversionObstacle(state);
   if (
@@ -104,7 +106,7 @@ function describeUnconverted(state: NamespaceState): string[] {
 async function offerConversion(
   draft: ProtectionDraft,
   { converts, readyAfter }: Protection,
-  makePlan: (converted: readonly NamespaceState[]) => Promise<Plan>,
+  makePlan: (converted: readonly Namespace[]) => Promise<Plan>,
 ): Promise<Plan> {
   if (readyAfter !== undefined) return await makePlan([]);
   const candidates = draft.namespaces.filter((each) => findConversionObstacle(each) === undefined);

@@ -1,6 +1,6 @@
 // Builds the warnings in the preview of `protect` about what a new or stricter policy would deny. They are based on pod
 // specs, proposals and recorded violations.
-import { isProductPod, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import { managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { deniedExecs, type DeniedExec } from '../../forecast/denied-execs.ts';
@@ -8,79 +8,57 @@ import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { AFTER_ALL_ENDS, resolveRules, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { EvidenceGaps } from '../../evidence/evidence-gaps.ts';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { counted } from '../../output/named.ts';
-import { ignoreForbidden, listObjects, proposalOf, PROPOSALS, statusErrorOf } from '../../cluster/objects.ts';
+import { statusErrorOf } from '../../cluster/objects.ts';
 import { type VolumeMount, volumeMounts } from '../../model/pod-volumes.ts';
 import { findUnlistable } from '../../views/advice/shell-suggestions.ts';
-import { errorsOf, isParsed, orError } from '../../model/protection-facts.ts';
-import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../../model/workload-pods.ts';
-import { findWorkloadOf } from '../../cluster/pod-owners.ts';
-import { workloadKeyOf, workloadOfViolation } from '../../model/workload-rows.ts';
+import { workloadOfViolation } from '../../model/workload-rows.ts';
 import type { Note, Warning } from '../../base/terminal.ts';
 import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
 import { isChrootIntoHost } from '../../model/spec-starts.ts';
+import type { Namespace } from '../../model/namespace.ts';
 
 /** Matches a path or an image name that ends in Node.js or a launcher of it, such as `/usr/bin/npm` or `node:22`. */
 const NODE_NAME =
   /(?:^|\/)(?:node(?:js)?\d*(?:-debian\d+)?|npm|npx|yarn|pnpm|pm2(?:-runtime)?)(?:[:@][^/]*)?$/;
 
 /** A policy as it will be after a change, with the workloads of its namespace. */
-export interface PreviewTarget extends NamespaceWorkloads {
+export interface PreviewTarget {
+  /** The namespace before the change. */
+  readonly namespace: Namespace;
   /** The policy after the change. If it has a status, that status is from before the change. */
   readonly policy: WorkloadPolicy;
-  /** The policies of the namespace before the change. */
-  readonly policies: readonly WorkloadPolicy[];
 }
 
-/**
- * Lists the workloads of a namespace for the preview of `protect`. In each result, `pods` holds the workload's pod
- * template, if any, followed by its pods. `policies` holds the namespace's policies as they will be after the command.
- */
-export function listPreviewed(target: PreviewTarget) {
-  const { namespace, name } = target.policy.metadata;
-  const policies = [...target.policies.filter(({ metadata }) => metadata.name !== name), target.policy];
-  return Array.from(groupByWorkload(target), ([key, { pods, template }]) => {
-    const title = key.replace('/', ` ${namespace}/`);
-    const [kind = '', workload = ''] = key.split('/');
-    return {
-      title,
-      workload: { kind, name: workload },
-      pods: template === undefined ? pods : [template, ...pods],
-      policies,
-    };
-  });
+/** Returns the policies of a namespace as they will be after the change. */
+export function listPoliciesAfter({ namespace, policy }: PreviewTarget): WorkloadPolicy[] {
+  return [...namespace.policies.filter(({ metadata }) => metadata.name !== policy.metadata.name), policy];
 }
 
 /**
  * Yields the general notes about applying a policy to the pods of these namespaces: about kube-system, Runtime
  * Enforcer's own pods, pods that chroot into the node, and read-only volumes that another container can write.
  */
-export function* previewReach(
-  targets: readonly PreviewTarget[],
-  productNamespaces: ReadonlySet<string> | undefined,
-): Generator<Note> {
+export function* previewReach(targets: readonly PreviewTarget[]): Generator<Note> {
   const shared = new Set<string>();
   const inHost = new Set<string>();
   for (const target of targets) {
-    const { namespace } = target.policy.metadata;
+    const { name: namespace, agents, activeWorkloads } = target.namespace;
     if (namespace === 'kube-system') {
       yield {
         warning:
           'kube-system runs the network and storage of the cluster, and many of its pods run files of the host, which protect mode denies. Keep this namespace in monitor mode until every node has restarted once.',
       };
     }
-    if (productNamespaces?.has(namespace) === true && managerOf(target.policy) === undefined)
+    if (agents.productNamespaces?.has(namespace) === true && managerOf(target.policy) === undefined)
       yield `Runtime Enforcer's own pods in ${namespace} are exempt: the policy applies only to the other pods.`;
-    const owners = ownersIn(target);
-    for (const { title, pods, policies } of listPreviewed(target)) {
-      for (const pod of pods) {
-        if (isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces)) continue;
+    const policies = listPoliciesAfter(target);
+    for (const { title, specs } of activeWorkloads.filter(({ isExempt }) => !isExempt)) {
+      for (const pod of specs) {
         if (isChrootIntoHost(pod.spec)) inHost.add(title);
-        for (const volume of findSharedVolumes(pod, findWorkloadOf(pod, owners), target.policy, policies))
+        for (const volume of findSharedVolumes(pod, target.namespace.refOfPod(pod), target.policy, policies))
           shared.add(`${title} (volume ${volume})`);
       }
     }
@@ -121,43 +99,15 @@ function findSharedVolumes(
     .map(({ volume }) => volume);
 }
 
-/** Reads the proposals in the namespaces of the preview. `isComplete` is false if the user may not list all of them. */
-export async function listProposals(client: ApiClient, targets: readonly PreviewTarget[]) {
-  const isOfCluster = targets.length > 1 && targets.some(({ policy }) => managerOf(policy) !== undefined);
-  // List each namespace separately unless a cluster policy is previewed, because a user of `protect namespace` may have
-  // rights only in the named namespaces.
-  const scopes = isOfCluster ? [undefined] : targets.map(({ policy }) => policy.metadata.namespace);
-  const lists = [];
-  for (const scope of scopes) lists.push(await listObjects(client, PROPOSALS, scope).catch(ignoreForbidden));
-  const namespaces = new Set(targets.map(({ policy }) => policy.metadata.namespace));
-  const results = lists
-    .flatMap((list) => list ?? [])
-    .filter(({ metadata }) => namespaces.has(metadata.namespace ?? ''))
-    .map(orError(proposalOf));
-  return {
-    byNamespace: Map.groupBy(results.filter(isParsed), ({ metadata }) => metadata.namespace),
-    errors: errorsOf(results),
-    isComplete: !lists.includes(undefined),
-  };
-}
-
 /** Returns the workloads that seem to run Node.js, judging by their images, their commands and what was learned. */
-export function findNodeWorkloads(
-  target: PreviewTarget,
-  proposals: readonly WorkloadPolicyProposal[],
-  productNamespaces: ReadonlySet<string> | undefined,
-): string[] {
-  const { namespace } = target.policy.metadata;
-  const learned = new Map(proposals.map((each) => [workloadKeyOf(each), each.status?.observations ?? []]));
+export function findNodeWorkloads({ activeWorkloads }: Namespace): string[] {
   const titles: string[] = [];
-  for (const [key, { template, pods }] of groupByWorkload(target)) {
-    const pod = template ?? pods[0] ?? {};
-    if (isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces)) continue;
-    const containers = (template ?? pods[0])?.spec?.containers ?? [];
+  for (const { title, specs, proposal } of activeWorkloads.filter(({ isExempt }) => !isExempt)) {
+    const containers = specs[0]?.spec?.containers ?? [];
     const names = containers.flatMap(({ image = '', command = [] }) => [image, ...command.slice(0, 1)]);
-    for (const { executablePath, callers = [] } of learned.get(key) ?? [])
+    for (const { executablePath, callers = [] } of proposal?.status?.observations ?? [])
       names.push(executablePath, ...callers.map(({ caller }) => caller));
-    if (names.some((name) => NODE_NAME.test(name))) titles.push(key.replace('/', ` ${namespace}/`));
+    if (names.some((name) => NODE_NAME.test(name))) titles.push(title);
   }
   return titles;
 }

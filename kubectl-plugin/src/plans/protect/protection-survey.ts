@@ -9,16 +9,11 @@ import { pluginPrefix } from '../../base/programs.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import { anyPolicyOf, PROPOSALS } from '../../cluster/objects.ts';
 import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
-import { errorsOf, findAgents, findContainerEvents } from '../../model/protection-facts.ts';
+import { errorsOf } from '../../model/protection-facts.ts';
 import { checkWorkloads, withoutUntilReady } from '../../forecast/workload-readiness.ts';
 import { suggestInitFiles } from './init-files.ts';
 import { CONTINUE, type Plan, toWarnings } from '../plan.ts';
-import {
-  describeUnknownDenials,
-  listProposals,
-  previewReach,
-  type PreviewTarget,
-} from './protection-preview.ts';
+import { describeUnknownDenials, previewReach, type PreviewTarget } from './protection-preview.ts';
 import {
   describeImageExceptions,
   findStillMonitored,
@@ -35,12 +30,11 @@ import { describeNextApply } from '../rules/stricter-rules.ts';
 import { previewFirstStarts } from './unseen-starts.ts';
 import { previewTasks } from './workload-tasks.ts';
 
-type SurveyFacts = Awaited<ReturnType<typeof readFacts>>;
-
 export interface Survey {
   /** The policies to write, including the exceptions that `--ready-after` adds or ends. */
   readonly writes: readonly PolicyWrite[];
-  readonly facts: SurveyFacts;
+  /** Warnings about the data that could not be read. The same warning can occur several times. */
+  readonly gaps: readonly string[];
   /**
    * The namespaces in which the command begins to enforce rules that have run in monitor mode before. The field
    * `judged` says which of their workloads are ready for protect mode.
@@ -59,19 +53,17 @@ export interface Survey {
 }
 
 /**
- * Reads the data about the workloads that `protect` affects. For each workload whose execs will begin to be denied, it
- * checks whether the workload is ready for protect mode.
+ * Checks each workload whose execs `protect` will begin to deny, to see whether it is ready for protect mode.
  * @throws PluginError if `--ready-after` cannot check the workloads, or would need too many exceptions
  */
-export async function surveyDraft(
-  client: ApiClient,
+export function surveyDraft(
   draft: ProtectionDraft,
   answers: Answers,
   readyAfter: ReadyAfter | undefined,
-): Promise<Survey> {
+): Survey {
   const writes = draft.toWrites(answers);
-  const facts = await readFacts(client, writes);
-  if (readyAfter !== undefined) refuseRound(writes, facts);
+  const gaps = listGaps(targetsOf(writes));
+  if (readyAfter !== undefined) refuseRound(writes, gaps);
   const monitored = new Set<string>();
   const judged: PreviewedWorkload[] = [];
   let untried: PreviewedWorkload[] | undefined;
@@ -82,8 +74,6 @@ export async function surveyDraft(
       const witness = findWitness(target, evidence);
       const manager = witness && managerOf(witness);
       const isReplaced = manager !== undefined && manager !== write.handle.name;
-      const proposals = facts.proposals.get(target.name) ?? [];
-      const containerEvents = facts.events === undefined ? undefined : (facts.events.get(target.name) ?? []);
       const question = {
         policy: readyAfter === undefined ? target.policy : withoutUntilReady(target.policy),
         witness,
@@ -91,21 +81,21 @@ export async function surveyDraft(
         rulesSinceMs: isReplaced ? Infinity : write.rulesSinceMs,
         leastObservedMs: readyAfter?.ms,
       };
-      const verdicts = checkWorkloads({ ...target, ...facts.agents, proposals, containerEvents }, question);
+      const verdicts = checkWorkloads(target.namespace, question);
       const own = verdicts.map((each) => ({ ...each, target }));
       if (witness === undefined && readyAfter === undefined) {
         untried = [...(untried ?? []), ...own];
       } else {
-        monitored.add(target.name);
+        monitored.add(target.namespace.name);
         judged.push(...own);
       }
     }
   }
-  const survey = { writes, facts, monitored, judged, untried, readyAfter, waiting: undefined };
+  const survey = { writes, gaps, monitored, judged, untried, readyAfter, waiting: undefined };
   if (readyAfter === undefined) return survey;
 
   const switched = writes.filter(({ current }) => anyPolicyOf(current).spec.mode === 'monitor');
-  const round = planGradualRun(judged, new Set(targetsOf(switched).map(({ name }) => name)));
+  const round = planGradualRun(judged, new Set(targetsOf(switched).map(({ namespace }) => namespace.name)));
   const withRound = draft.toWrites({ ...answers, round });
   const policies = targetsOf(withRound).map(({ policy }) => policy);
   return { ...survey, writes: withRound, waiting: findStillMonitored(judged, policies) };
@@ -115,30 +105,22 @@ function targetsOf(writes: readonly PolicyWrite[]): PolicyWrite['targets'] {
   return writes.flatMap(({ targets }) => targets);
 }
 
-async function readFacts(client: ApiClient, writes: readonly PolicyWrite[]) {
-  const targets = targetsOf(writes);
-  const [agents, proposals, events] = await Promise.all([
-    findAgents(client),
-    listProposals(client, targets),
-    findContainerEvents(client, targets.length === 1 ? targets[0]?.name : undefined),
-  ]);
-  const gaps = targets
-    .filter(({ forbidden }) => forbidden.length > 0)
-    .map(({ forbidden }) => `you may not list ${forbidden.join(', ')}, so the preview is incomplete`);
-  if (!proposals.isComplete)
+function listGaps(targets: readonly PreviewTarget[]): string[] {
+  const namespaces = targets.map(({ namespace }) => namespace);
+  const gaps = namespaces
+    .map(({ forbidden }) => forbidden.filter((plural) => plural !== PROPOSALS.plural))
+    .filter((forbidden) => forbidden.length > 0)
+    .map((forbidden) => `you may not list ${forbidden.join(', ')}, so the preview is incomplete`);
+  if (namespaces.some(({ areProposalsHidden }) => areProposalsHidden))
     gaps.push(
       `you may not list ${PROPOSALS.plural}, so the preview does not include the programs that were learned`,
     );
   const written = targets.flatMap((target) => [findWitness(target, 'policy'), findWitness(target, 'trial')]);
-  const errors = [...errorsOf(written.filter((each) => each !== undefined)), ...proposals.errors];
-  return {
-    agents,
-    proposals: proposals.byNamespace,
-    areProposalsHidden: !proposals.isComplete,
-    events: events && Map.groupBy(events, ({ podNamespace }) => podNamespace),
-    /** Warnings about the data that could not be read. The same warning can occur several times. */
-    gaps: [...gaps, ...errors.map(({ message }) => describeUnknownDenials(message))],
-  };
+  const errors = [
+    ...errorsOf(written.filter((each) => each !== undefined)),
+    ...namespaces.flatMap(({ unreadableProposals }) => unreadableProposals),
+  ];
+  return [...gaps, ...errors.map(({ message }) => describeUnknownDenials(message))];
 }
 
 /**
@@ -146,7 +128,7 @@ async function readFacts(client: ApiClient, writes: readonly PolicyWrite[]) {
  * in monitor mode yet, or if some objects cannot be read. Workloads that cannot be read would get no exception, and so
  * would go to protect mode unchecked.
  */
-function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): void {
+function refuseRound(writes: readonly PolicyWrite[], gaps: Survey['gaps']): void {
   for (const { verb, handle, current, restartsEvidence } of writes) {
     const { unreadable } = anyPolicyOf(current);
     if (unreadable !== undefined) throw toGradualRefusal(unreadable.cause, 'upgrade the plugin');
@@ -168,7 +150,10 @@ function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): voi
  * policy of the same name, or the trial's copy in the namespace. Returns undefined if that policy does not exist, or if
  * `evidence` is `none`.
  */
-function findWitness({ policy, policies }: PreviewTarget, evidence: Evidence): WorkloadPolicy | undefined {
+function findWitness(
+  { policy, namespace: { policies } }: PreviewTarget,
+  evidence: Evidence,
+): WorkloadPolicy | undefined {
   if (evidence === 'none') return undefined;
   if (evidence === 'trial') return summarizePolicies(policies).clusterTrial;
   return policies.find(({ metadata }) => metadata.name === policy.metadata.name);
@@ -190,17 +175,13 @@ export async function previewSurvey(
   survey: Survey,
   { shellTargets, scope }: ProtectionDraft,
 ): Promise<Pick<Plan, 'notes' | 'question'>> {
-  const { writes, facts, monitored, judged, untried, readyAfter, waiting = new Map() } = survey;
-  const { productNamespaces } = facts.agents;
+  const { writes, gaps, monitored, judged, untried, readyAfter, waiting = new Map() } = survey;
   const targets = targetsOf(writes);
   const context = {
-    productNamespaces,
-    proposals: facts.proposals,
-    areProposalsHidden: facts.areProposalsHidden,
     offersShells: shellTargets !== undefined,
   };
   const tasks = previewTasks(
-    targets.filter(({ name }) => !monitored.has(name)),
+    targets.filter(({ namespace }) => !monitored.has(namespace.name)),
     context,
   );
   const isEarly = tasks.length > 0 && writes.some(({ verb }) => verb !== 'update');
@@ -215,16 +196,16 @@ export async function previewSurvey(
     .filter((each) => !waiting.has(each))
     .map((each) => ({ ...each, template: each.object?.template }));
   const notes = [
-    ...toWarnings(facts.gaps),
+    ...toWarnings(gaps),
     ...previewReadiness(judged, readyAfter && { waiting, readyAfter }, context),
     ...describeImageExceptions(waiting),
-    ...previewReach(targets, productNamespaces),
+    ...previewReach(targets),
     ...tasks,
     ...(isEarly
       ? ['The commands above change the policy that this command creates, so run them afterwards.']
       : []),
     ...suggestInitFiles(targetsOf(writes).map(({ policy }) => policy)),
-    ...(await previewRefusals(client, targets, productNamespaces)),
+    ...(await previewRefusals(client, targets)),
     ...writes.flatMap((each) => each.notes),
     ...toWarnings([...losses, ...applies]),
     ...toWarnings(

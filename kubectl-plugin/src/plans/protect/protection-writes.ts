@@ -2,25 +2,17 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { hasNoSettings, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
-import type { Connection } from '../../cluster/connection.ts';
-import {
-  listObjects,
-  type ObjectHandle,
-  POLICIES,
-  withSpec,
-  policyOrOutlineOf,
-} from '../../cluster/objects.ts';
+import { type ObjectHandle, withSpec } from '../../cluster/objects.ts';
 import type { ClusterRequest } from '../../rules/cluster-trial.ts';
-import { listWorkloads, type NamespaceWorkloads } from '../../model/workload-pods.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { reporting, type Wait, type Write } from '../plan.ts';
 import { describeUnknownDenials, type PreviewTarget } from './protection-preview.ts';
 import type { ReadyAfter, GradualRun } from './gradual-protection.ts';
+import type { Namespace } from '../../model/namespace.ts';
 
 const PAST_TENSES = { create: 'created', update: 'updated', convert: 'converted' } as const;
 
@@ -40,15 +32,6 @@ export interface Protection extends ClusterRequest {
   readonly show?: ((objects: readonly KubeObject[]) => void) | undefined;
 }
 
-export interface NamespaceState extends NamespaceWorkloads {
-  readonly name: string;
-  /** The policies as they are stored, including those that cannot be parsed. */
-  readonly objects: readonly KubeObject[];
-  readonly policies: readonly WorkloadPolicy[];
-  /** The resources that the user may not list. */
-  readonly forbidden: readonly string[];
-}
-
 /**
  * Says where to find the violations that show what a stricter policy will deny: in the `policy` itself, or in its
  * `trial`. `none` means that there are no such violations, because the new rules have never run in monitor mode.
@@ -64,7 +47,7 @@ export interface PolicyWrite {
   readonly change: (current: KubeObject) => KubeObject;
   readonly mode: PolicyMode;
   /** Each affected namespace, with the policy that it will have after the write. */
-  readonly targets: readonly (NamespaceState & PreviewTarget)[];
+  readonly targets: readonly PreviewTarget[];
   /**
    * Says where to find the violations that show what this write will begin to deny. It is set only if the policy is in
    * protect mode afterwards, and the write changes its mode, adds rules, or applies the policy to further pods.
@@ -90,7 +73,7 @@ export interface PolicyWrite {
 export interface Answers {
   readonly exceptions: readonly PolicyException[];
   /** The namespaces whose default policy is to be converted into a policy for all pods. */
-  readonly converted: readonly NamespaceState[];
+  readonly converted: readonly Namespace[];
   readonly round?: GradualRun | undefined;
 }
 
@@ -103,7 +86,7 @@ export interface ProtectionDraft {
   readonly scope: string;
   /** The lines of the preview that do not depend on the user's answers. */
   readonly notes?: readonly Note[];
-  readonly namespaces: readonly NamespaceState[];
+  readonly namespaces: readonly Namespace[];
   /**
    * The policies that will deny shells to applications. It is undefined unless the user has given `--restrict`, or the
    * command adopts a trial that has `shells: Deny`.
@@ -180,20 +163,4 @@ export function describeShellRule(additions: Settings | undefined): string | und
     additions?.shells &&
     'The policy allows shells, and wrappers such as env and xargs, only when an entrypoint, a probe, a hook or kubectl exec starts them.'
   );
-}
-
-/**
- * Reads the policies and workloads of one namespace, or of all if `namespace` is undefined. Returns a function that
- * looks them up by namespace.
- */
-export async function readNamespaces({ client }: Pick<Connection, 'client'>, namespace: string | undefined) {
-  const [all, { of, forbidden }] = await Promise.all([
-    listObjects(client, POLICIES, namespace),
-    listWorkloads(client, namespace),
-  ]);
-  const byNamespace = Map.groupBy(all, ({ metadata }) => metadata.namespace);
-  return (name: string): NamespaceState => {
-    const objects = byNamespace.get(name) ?? [];
-    return { ...of(name), name, objects, forbidden, policies: objects.map(policyOrOutlineOf) };
-  };
 }

@@ -32,7 +32,6 @@ import {
   CLUSTER_POLICIES,
   clusterPolicyOf,
   clusterPolicyOrOutlineOf,
-  listObjects,
   objectAt,
   withSpec,
 } from '../../cluster/objects.ts';
@@ -66,13 +65,11 @@ import {
   describeShellRule,
   describeNext,
   type Evidence,
-  type NamespaceState,
   isOnlyProtectMode,
   toBlindProtection,
   type PolicyWrite,
   type Protection,
   type ProtectionDraft,
-  readNamespaces,
 } from './protection-writes.ts';
 import { rulesSinceOf } from '../../forecast/workload-readiness.ts';
 import { findLeftoverExceptions } from '../../model/deleted-namespaces.ts';
@@ -81,6 +78,8 @@ import { toGradualEdit, toGradualRefusal } from './gradual-protection.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
+import type { Namespace } from '../../model/namespace.ts';
+import { EVERYTHING, readNamespaces } from '../../model/namespace-reader.ts';
 
 /** Describes how `protect cluster` changes the rules of the cluster policy, and what it prints about that. */
 interface RuleEdit {
@@ -117,7 +116,7 @@ export async function planClusterProtection(
   options: ClusterOptions,
   protection: Protection,
 ): Promise<Plan> {
-  return await planDraft(connection, () => readDraft(connection, options, protection), protection);
+  return await planDraft(connection, (current) => readDraft(current, options, protection), protection);
 }
 
 async function readDraft(
@@ -125,13 +124,13 @@ async function readDraft(
   { name, namespaceSelector, addsInitFiles = false, privileged = [] }: ClusterOptions,
   protection: Protection,
 ): Promise<ProtectionDraft> {
-  const { client } = connection;
-  const [objects, namespaceObjects, exempt, stateOf, learnsTexts] = await Promise.all([
-    listObjects(client, CLUSTER_POLICIES, undefined),
-    listObjects(client, NAMESPACES, undefined),
-    findExemptNamespaces(client).then(({ byAll }) => byAll),
-    readNamespaces(connection, undefined),
-    hasAgentArgument(client, '--learn-commands'),
+  const { reader } = connection;
+  const [{ of: stateOf }, objects, namespaceObjects, exempt, learnsTexts] = await Promise.all([
+    readNamespaces(reader, undefined, EVERYTHING),
+    reader.list(CLUSTER_POLICIES, undefined),
+    reader.list(NAMESPACES, undefined),
+    findExemptNamespaces(reader).then(({ byAll }) => byAll),
+    hasAgentArgument(reader, '--learn-commands'),
   ]);
   const existing = objects.find(({ metadata }) => metadata.name === name);
   const handle = objectAt(connection, CLUSTER_POLICIES, name);
@@ -247,7 +246,7 @@ async function readDraft(
       : [],
   );
   const platform = await previewPlatform(
-    client,
+    reader,
     policy,
     namespaces.filter((each) => !privileged.includes(each.name)),
   );
@@ -410,14 +409,11 @@ function describeTrialSteps(scope: string): readonly string[] {
  * Returns each namespace, together with the copy of `policy` that the controller will put there. If the namespace
  * already has a copy, the result keeps that copy's name and violations, because the controller updates it in place.
  */
-function toTargets(
-  policy: ClusterWorkloadPolicy,
-  namespaces: readonly NamespaceState[],
-): PolicyWrite['targets'] {
+function toTargets(policy: ClusterWorkloadPolicy, namespaces: readonly Namespace[]): PolicyWrite['targets'] {
   return namespaces.map((state) => {
     const { clusterWide } = summarizePolicies(state.policies);
     const managed = toPolicyCopy(policy, state.name);
-    return { ...state, policy: clusterWide ? { ...clusterWide, spec: managed.spec } : managed };
+    return { namespace: state, policy: clusterWide ? { ...clusterWide, spec: managed.spec } : managed };
   });
 }
 
@@ -428,13 +424,14 @@ function toTargets(
  */
 function toShellTargets(
   policy: ClusterWorkloadPolicy,
-  namespaces: readonly NamespaceState[],
+  namespaces: readonly Namespace[],
   part: RuleEdit['part'],
 ): PolicyWrite['targets'] {
   const targets = toTargets(withTrialAdopted(policy), namespaces);
   if (part === 'enforced') return targets;
   return targets.map((target) => {
-    const name = summarizePolicies(target.policies).clusterTrial?.metadata.name ?? TRIAL_POLICY_NAME;
+    const name =
+      summarizePolicies(target.namespace.policies).clusterTrial?.metadata.name ?? TRIAL_POLICY_NAME;
     const { metadata, spec } = target.policy;
     const binding = { ...spec.binding, trial: true };
     return { ...target, policy: { metadata: { ...metadata, name }, spec: { ...spec, binding } } };

@@ -11,14 +11,13 @@ import { pluginPrefix } from '../../base/programs.ts';
 import { joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { adviseOnToken } from '../../views/exceptions/left-commands.ts';
 import { listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
-import { WorkloadOrigins } from '../../model/lasting-scope.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
 import { adviseNow, settingsCommand } from '../../views/advice/violation-remedies.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { findAllowCommand, SHOWN_FILES } from './workload-tasks.ts';
+import type { Namespace } from '../../model/namespace.ts';
 
 type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkException; step: Advice }>;
-export type AllowFacts = Parameters<typeof listBulkExceptions>[0];
 
 /**
  * Three of the reasons for which `policy allow --from-violations -A` does not allow a recorded shell command. None of
@@ -29,7 +28,7 @@ const HELD_BACK: ReadonlySet<LeftCause | undefined> = new Set(['afterLoss', 'add
 
 /** Suggests the commands that make workloads ready for protect mode, for one policy in one namespace. */
 export class ReadinessAdvice {
-  readonly #facts: AllowFacts;
+  readonly #facts: Namespace;
   readonly #policy: WorkloadPolicy;
   /**
    * What `policy allow --from-violations -A` would do with each active violation. It is computed at first use, because
@@ -38,7 +37,7 @@ export class ReadinessAdvice {
   #shells: ShellsByRecord | undefined;
 
   /** @param policy the policy as it is stored in the cluster, with its violations */
-  constructor(facts: AllowFacts, policy: WorkloadPolicy) {
+  constructor(facts: Namespace, policy: WorkloadPolicy) {
     this.#facts = facts;
     this.#policy = policy;
   }
@@ -60,7 +59,7 @@ export class ReadinessAdvice {
     // already covers, so that the user gets only one suggestion for it.
     const paths = new Set(active.map(({ step }) => step.exec.executablePath));
     const others = denied.filter(({ exec }) => !isUnrecorded(exec) && !paths.has(exec.executablePath));
-    const target = { ...this.#facts, policy: this.#policy };
+    const target = { namespace: this.#facts, policy: this.#policy };
     const grants = joinEqualParagraphs([
       ...others.slice(0, SHOWN_FILES).flatMap((finding) => findAllowCommand(finding, target) ?? []),
       ...active.flatMap(({ grant, step }) => adviseOnShell(grant, step)),
@@ -106,8 +105,7 @@ export class ReadinessAdvice {
    */
   #adviseOnRecording(execs: readonly AdvisedExec[]): Paragraph[] {
     const monitoring: WorkloadPolicy = { ...this.#policy, spec: { ...this.#policy.spec, mode: 'monitor' } };
-    const origins = new WorkloadOrigins(this.#facts);
-    const placed = execs.map((exec) => origins.place(exec));
+    const placed = execs.map((exec) => this.#facts.place(exec));
     return adviseOnRecording(adviseNow(monitoring, this.#facts.policies, placed), 'preview');
   }
 

@@ -82,7 +82,6 @@ export function previewReadiness(
   const steps = listSteps(
     judged.filter(({ verdict }) => verdict !== 'ready'),
     round,
-    context,
   );
   const byCause = Map.groupBy(judged, ({ obstacle }) => obstacle?.cause);
   const notes: Note[] = [];
@@ -121,12 +120,11 @@ export function previewReadiness(
 function listSteps(
   unready: readonly PreviewedWorkload[],
   round: PreviewedRound | undefined,
-  context: TaskContext,
 ): Map<PreviewedWorkload, ListedStep> {
   const steps = new Map<PreviewedWorkload, ListedStep>();
   if (round === undefined) return steps;
   for (const [target, own] of Map.groupBy(unready, (each) => each.target)) {
-    const granting = createGrants(target, context);
+    const granting = createGrants(target);
     for (const each of own) {
       const exceptions = round.waiting.get(each);
       if (exceptions !== undefined)
@@ -136,17 +134,10 @@ function listSteps(
   return steps;
 }
 
-function createGrants(target: PreviewTarget, context: TaskContext): Pick<StepContext, 'policy' | 'grants'> {
-  const { name, namespace } = target.policy.metadata;
-  const policy = target.policies.find(({ metadata }) => metadata.name === name) ?? target.policy;
-  const { proposals, areProposalsHidden = false } = context;
-  const facts = {
-    ...target,
-    name: namespace,
-    proposals: proposals.get(namespace) ?? [],
-    areProposalsHidden,
-  };
-  return { policy, grants: new ReadinessAdvice(facts, policy) };
+function createGrants({ namespace, policy: planned }: PreviewTarget): Pick<StepContext, 'policy' | 'grants'> {
+  const policy =
+    namespace.policies.find(({ metadata }) => metadata.name === planned.metadata.name) ?? planned;
+  return { policy, grants: new ReadinessAdvice(namespace, policy) };
 }
 
 /**
@@ -236,7 +227,9 @@ function adviseOnRemedy(workload: PreviewedWorkload, context: TaskContext): Para
  * commands `violations` and `policy allow --from-violations` suggest no rule for an acknowledged violation.
  */
 function hasActiveCommand({ target, denied }: PreviewedWorkload): boolean {
-  const active: readonly object[] = target.policies.flatMap(({ status }) => status?.violations ?? []);
+  const active: readonly object[] = target.namespace.policies.flatMap(
+    ({ status }) => status?.violations ?? [],
+  );
   return denied.some(({ exec }) => exec.arguments !== undefined && active.includes(exec));
 }
 
@@ -297,7 +290,7 @@ function adviseOnShells(group: readonly PreviewedWorkload[], context: TaskContex
   if (context.offersShells) return [];
   const byTarget = Map.groupBy(group.filter(hasActiveCommand), ({ target }) => target);
   const hasBulkGrant = byTarget.entries().some(([target, own]) => {
-    const { grants } = createGrants(target, context);
+    const { grants } = createGrants(target);
     return own.some((each) => grants.isServedInBulk(each));
   });
   return group.map((each) => adviseOnShell(each, { hasBulkGrant }));

@@ -18,7 +18,8 @@ import { policyOperand } from '../../views/advice/violation-remedies.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { toReadyAfterWords, USUAL_READY_AFTER } from '../steps/step.ts';
 import { planGradualRun, type ReadyAfter, type StillMonitored } from './gradual-protection.ts';
-import { type AllowFacts, ReadinessAdvice } from './readiness-advice.ts';
+import { ReadinessAdvice } from './readiness-advice.ts';
+import type { Namespace } from '../../model/namespace.ts';
 
 const MINUTE_MS = 60_000;
 const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
@@ -151,7 +152,7 @@ export function describeStep(
  * workload can be held in monitor mode by an exception for an image that another workload also uses. It then gets the
  * suggestion for that other workload.
  */
-export function withSteps(facts: AllowFacts, verdicts: readonly NamedReadiness[]): NamedReadiness[] {
+export function withSteps(facts: Namespace, verdicts: readonly NamedReadiness[]): NamedReadiness[] {
   const steps = new Map<NamedReadiness, ListedStep>();
   const waiting = verdicts.filter(({ readiness }) => readiness.isWaiting && readiness.cause !== 'unreadable');
   for (const [policy, own] of Map.groupBy(waiting, (each) => each.policy)) {

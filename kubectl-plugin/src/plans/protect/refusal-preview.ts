@@ -1,5 +1,5 @@
 // Warns of pods that will not start in protect mode because no agent can check them, such as pods under gVisor.
-import { isProductPod, isStaticPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import { isStaticPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 import { CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
@@ -11,14 +11,13 @@ import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { labelsOf, type Pod, textOf, textsOf } from '../../base/kube-types.ts';
 import { toCommandLine } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
-import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
-import { findWorkloadOf } from '../../cluster/pod-owners.ts';
+import { listObjects } from '../../cluster/objects.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { findAgents, findContainerEvents, listPolicies } from '../../model/protection-facts.ts';
-import { listWorkloads, ownersIn } from '../../model/workload-pods.ts';
 import { pluginPrefix } from '../../base/programs.ts';
-import { listPreviewed, type PreviewTarget } from './protection-preview.ts';
+import { listPoliciesAfter, type PreviewTarget } from './protection-preview.ts';
+import { ClusterReader } from '../../cluster/cluster-reader.ts';
+import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
 
 const RUNTIME_CLASSES = { group: 'node.k8s.io', version: 'v1', plural: 'runtimeclasses' };
 /**
@@ -34,7 +33,6 @@ const SANDBOX_NAME = /gvisor|runsc|kata/i;
 export async function previewRefusals(
   client: ApiClient,
   allTargets: readonly PreviewTarget[],
-  productNamespaces: ReadonlySet<string> | undefined,
 ): Promise<Warning[]> {
   const targets = allTargets.filter(({ policy }) => hasProtectMode(policy.spec));
   if (targets.length === 0) return [];
@@ -42,15 +40,15 @@ export async function previewRefusals(
   const warnings: Warning[] = [];
   for (const target of targets) {
     const { namespace, name } = target.policy.metadata;
-    const owners = ownersIn(target);
-    for (const { title, pods, policies } of listPreviewed(target)) {
+    const policies = listPoliciesAfter(target);
+    for (const { title, specs, isExempt } of target.namespace.activeWorkloads) {
+      if (isExempt) continue;
       let cause: string | undefined;
       const scopes = new Set<string>();
-      for (const pod of pods) {
+      for (const pod of specs) {
         const ofPod = findCause(pod);
-        if (ofPod === undefined || isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces))
-          continue;
-        for (const scope of listRefusedScopes(pod, findWorkloadOf(pod, owners), target.policy, policies)) {
+        if (ofPod === undefined) continue;
+        for (const scope of listRefusedScopes(pod, target.namespace.refOfPod(pod), target.policy, policies)) {
           cause ??= ofPod;
           scopes.add(scope);
         }
@@ -69,25 +67,26 @@ export async function previewRefusals(
 
 /** Runs {@link previewRefusals} for a single policy, given as it will be after the change. */
 export async function previewRefusalsOf(client: ApiClient, policy: WorkloadPolicy): Promise<Warning[]> {
-  const { namespace } = policy.metadata;
-  const [policies = [], workloads, { productNamespaces }] = await Promise.all([
-    listPolicies(client, namespace).catch(ignoreForbidden),
-    listWorkloads(client, namespace),
-    findAgents(client),
-  ]);
-  return await previewRefusals(client, [{ ...workloads.of(namespace), policy, policies }], productNamespaces);
+  const reader = new ClusterReader(client);
+  const needs = {
+    ...PODS_AND_OBJECTS,
+    policies: 'optional',
+    events: 'optional',
+    agents: 'installed',
+  } as const;
+  const namespace = await readNamespace(reader, policy.metadata.namespace, needs);
+  return await previewRefusals(reader, [{ namespace, policy }]);
 }
 
 /** Returns a function that says why no agent can check a pod or a pod template, if that is known. */
 async function readCauses(client: ApiClient, targets: readonly PreviewTarget[]) {
-  const hasClasses = targets
-    .flatMap(({ pods = [], workloads }) => [...pods, ...workloads.map(({ template }) => template)])
-    .some(({ spec }) => spec?.runtimeClassName !== undefined);
-  const namespace = targets.length === 1 ? targets[0]?.policy.metadata.namespace : undefined;
-  const [events = [], classes = []] = await Promise.all([
-    findContainerEvents(client, namespace),
-    hasClasses ? listObjects(client, RUNTIME_CLASSES, undefined).catch(ignoreUnreadable) : [],
-  ]);
+  const hasClasses = targets.some(({ namespace }) =>
+    namespace.specs.some(({ spec }) => spec?.runtimeClassName !== undefined),
+  );
+  const events = targets.flatMap(({ namespace }) => namespace.containerEvents ?? []);
+  const classes = hasClasses
+    ? ((await listObjects(client, RUNTIME_CLASSES, undefined).catch(ignoreUnreadable)) ?? [])
+    : [];
   const handlers = new Map(classes.map((each) => [each.metadata.name, textOf(each['handler'])]));
   const unenforceable = Map.groupBy(
     events.filter(({ reason }) => reason === CONTAINER_EVENT.notEnforceable),

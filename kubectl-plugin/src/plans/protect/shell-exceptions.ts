@@ -2,7 +2,7 @@
 import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import { findLearnedStarts, toReportedStart, type ShellStart } from '../../evidence/shell-starts.ts';
-import { isProductPod, isTrial } from '@runtime-enforcer/api/policy/applied-policies';
+import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { isMultiCall } from '@runtime-enforcer/api/shell/known-programs';
 import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -15,22 +15,13 @@ import { findApplied, type Option } from '../../advice/outlets.ts';
 import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
 import { narrowestScope } from '../../evidence/narrow-scope.ts';
 import { indentLine } from '../../base/line.ts';
-import { labelsOf } from '../../base/kube-types.ts';
 import { confirm, type Note } from '../../base/terminal.ts';
 import { hasAgentArgument } from '../../cluster/components.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { counted } from '../../output/named.ts';
-import { WorkloadOrigins } from '../../model/lasting-scope.ts';
-import { findAgents } from '../../model/protection-facts.ts';
-import { groupByWorkload, parseWorkloadKey } from '../../model/workload-pods.ts';
 import { workloadKeyOf } from '../../model/workload-rows.ts';
 import type { Plan } from '../plan.ts';
-import {
-  findNodeWorkloads,
-  listProposals,
-  previewNodeErrors,
-  type PreviewTarget,
-} from './protection-preview.ts';
+import { findNodeWorkloads, previewNodeErrors, type PreviewTarget } from './protection-preview.ts';
 import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
 import {
@@ -40,6 +31,7 @@ import {
   type ShellSuggestion,
 } from '../../views/advice/shell-suggestions.ts';
 import { rulesFor, settingsCommand } from '../../views/advice/violation-remedies.ts';
+import { type Namespace, refOfProposal } from '../../model/namespace.ts';
 
 const PLACE = 'preview of --restrict';
 
@@ -74,33 +66,32 @@ interface UnseenWorkload {
  * them. The plan then continues with `makePlan`, which receives the accepted exceptions.
  */
 export async function suggestShellExceptions(
-  { client }: Connection,
+  { reader }: Connection,
   { targets, isAccepted }: SuggestionRequest,
   makePlan: (exceptions: readonly PolicyException[]) => Promise<Plan>,
 ): Promise<Plan> {
-  const [{ byNamespace: proposals }, { productNamespaces }, deniesWithEacces] = await Promise.all([
-    listProposals(client, targets),
-    findAgents(client),
-    hasAgentArgument(client, '--denial-error=EACCES'),
-  ]);
+  const deniesWithEacces = await hasAgentArgument(reader, '--denial-error=EACCES');
   const isMonitoring = targets.every(({ policy }) => policy.spec.mode === 'monitor');
   const offers: PlacedOffer[] = [];
   const ofPolicies: PlacedOffer[] = [];
   const unseen: UnseenWorkload[] = [];
   const ofNode: string[] = [];
   for (const target of targets) {
-    const own = proposals.get(target.policy.metadata.namespace) ?? [];
-    const promoted = listPromoted(target.policies);
-    const current = toOffers(target, [...findLearned(target, own), ...findReported(target)]);
+    const { namespace } = target;
+    const promoted = listPromoted(namespace.policies);
+    const current = toOffers(target, [
+      ...findLearned(namespace, namespace.proposals),
+      ...findReported(target),
+    ]);
     const isNew = (offer: PlacedOffer) =>
       !current.some((each) => describeCovered(each) === describeCovered(offer));
     offers.push(...current);
     // Shells that are known only from an already promoted policy are listed, but never get an exception automatically.
     // What that policy recorded may be much older than the workload's present image.
-    for (const offer of toOffers(target, findLearned(target, promoted)).filter(isNew))
+    for (const offer of toOffers(target, findLearned(namespace, promoted)).filter(isNew))
       ofPolicies.push({ ...offer, exception: undefined });
-    unseen.push(...findUnseen(target, own, promoted, productNamespaces));
-    ofNode.push(...findNodeWorkloads(target, own, productNamespaces));
+    unseen.push(...findUnseen(namespace, promoted));
+    ofNode.push(...findNodeWorkloads(namespace));
   }
 
   // Users paste the commands of a preview. So the rule that allows every shell command is shown only if the user has
@@ -136,14 +127,11 @@ export async function suggestShellExceptions(
   };
 }
 
-function findLearned(target: PreviewTarget, proposals: readonly WorkloadPolicyProposal[]): Evidence[] {
-  const groups = groupByWorkload(target);
-  const origins = new WorkloadOrigins(target);
+function findLearned(namespace: Namespace, proposals: readonly WorkloadPolicyProposal[]): Evidence[] {
   const evidence: Evidence[] = [];
   for (const proposal of proposals) {
-    const key = workloadKeyOf(proposal);
-    const workload = proposalWorkload(proposal) && parseWorkloadKey(key);
-    const { template, pods = [] } = groups.get(key) ?? {};
+    const { ref, specs } = namespace.workload(refOfProposal(proposal));
+    const workload = proposalWorkload(proposal) && ref;
     for (const container of proposal.spec.rulesByContainer.keys()) {
       const observations = proposal.status?.observations.filter((each) => each.containerName === container);
       const image = observations?.flatMap(({ images = [] }) => images).at(-1);
@@ -152,23 +140,22 @@ function findLearned(target: PreviewTarget, proposals: readonly WorkloadPolicyPr
         workloadName: workload?.name ?? '',
         image: image ?? '',
       };
-      for (const start of findLearnedStarts(proposal, container, (template ?? pods[0])?.spec))
-        evidence.push({ ...origins.place({ ...start, ...place }), isLearned: true });
+      for (const start of findLearnedStarts(proposal, container, specs[0]?.spec))
+        evidence.push({ ...namespace.place({ ...start, ...place }), isLearned: true });
     }
   }
   return evidence;
 }
 
 /** Returns the execs that monitor mode has reported in the namespace's trial, or in the policy if there is no trial. */
-function findReported(target: PreviewTarget): Evidence[] {
-  const { policy, policies } = target;
+function findReported({ namespace, policy }: PreviewTarget): Evidence[] {
+  const { policies } = namespace;
   const witness =
     policies.find(isTrial) ?? policies.find(({ metadata }) => metadata.name === policy.metadata.name);
   if (witness === undefined) return [];
-  const origins = new WorkloadOrigins(target);
   const reported = (witness.status?.violations ?? []).filter(({ action }) => action === 'monitor');
   return reported.map((record) =>
-    origins.place({ ...record, ...toReportedStart(record, witness.status?.violations ?? []) }),
+    namespace.place({ ...record, ...toReportedStart(record, witness.status?.violations ?? []) }),
   );
 }
 
@@ -177,7 +164,10 @@ function findReported(target: PreviewTarget): Evidence[] {
  * share one exception. A shell that a temporary exception allows gets a suggestion too, because the application still
  * needs the shell after that exception has ended.
  */
-function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Evidence[]): PlacedOffer[] {
+function toOffers(
+  { policy, namespace: { policies } }: PreviewTarget,
+  evidence: readonly Evidence[],
+): PlacedOffer[] {
   const future = { metadata: policy.metadata, spec: policy.spec };
   const steps = advise({ policy: future, policies, nowMs: AFTER_ALL_ENDS }, withoutDoubles(evidence));
   const offers = findShellSuggestions(steps).filter(({ entries }) => !entries.every(mayFitListedTexts));
@@ -281,27 +271,18 @@ function adviseOnOffer(
 
 /** Returns the workloads for which learning has recorded no callers, so it is unknown whether they start shells. */
 function findUnseen(
-  target: PreviewTarget,
-  proposals: readonly WorkloadPolicyProposal[],
+  { proposals, activeWorkloads }: Namespace,
   promoted: readonly WorkloadPolicyProposal[],
-  productNamespaces: ReadonlySet<string> | undefined,
 ): UnseenWorkload[] {
-  const { namespace } = target.policy.metadata;
   const seen = new Set(
     [...proposals, ...promoted]
       .filter(({ status }) => status?.observations.some(({ callers }) => callers))
       .map(workloadKeyOf),
   );
   const promotedKeys = new Set(promoted.map(workloadKeyOf));
-  const unseen: UnseenWorkload[] = [];
-  for (const [key, { template, pods }] of groupByWorkload(target)) {
-    const isExempt = (template ? [template] : pods).every((pod) =>
-      isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces),
-    );
-    if (!seen.has(key) && !isExempt)
-      unseen.push({ title: key.replace('/', ` ${namespace}/`), isPromoted: promotedKeys.has(key) });
-  }
-  return unseen;
+  return activeWorkloads
+    .filter(({ key, isExempt }) => !seen.has(key) && !isExempt)
+    .map(({ key, title }) => ({ title, isPromoted: promotedKeys.has(key) }));
 }
 
 function describeUnseen(

@@ -11,6 +11,7 @@ import { type Plan, toWarnings } from '../plan.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 import { toGradualRefusal } from './gradual-protection.ts';
 import type { ProtectionDraft } from './protection-writes.ts';
+import { type Connection, withNewReader } from '../../cluster/connection.ts';
 
 const STATUS_TIMEOUT_MS = 30_000;
 
@@ -23,14 +24,19 @@ interface FreshDraft extends Pick<Plan, 'refusal'> {
  * reflects its last edit. If a status is still outdated at the timeout, the result has a warning, and a plan
  * (`refusal`) that makes the command fail.
  */
-export async function readFreshDraft(readDraft: () => Promise<ProtectionDraft>): Promise<FreshDraft> {
+export async function readFreshDraft(
+  connection: Connection,
+  readDraft: (connection: Connection) => Promise<ProtectionDraft>,
+): Promise<FreshDraft> {
+  let attempts = 0;
+  const readAgain = async () => await readDraft(attempts++ === 0 ? connection : withNewReader(connection));
   const current = await poll(STATUS_TIMEOUT_MS, async () => {
-    const read = await readDraft();
+    const read = await readAgain();
     return findStaleNamespace(read) === undefined ? read : undefined;
   });
   if (current !== undefined) return { draft: current };
 
-  const draft = await readDraft();
+  const draft = await readAgain();
   const namespace = findStaleNamespace(draft);
   if (namespace === undefined) return { draft };
   const cause = `the policy's status in namespace ${namespace} is older than the last edit of the policy`;
@@ -52,11 +58,11 @@ function findStaleNamespace(draft: ProtectionDraft): string | undefined {
     .toWrites({ exceptions: [], converted: [] })
     .filter(({ verb, restartsEvidence }) => verb === 'update' && !restartsEvidence)
     .filter(({ current }) => anyPolicyOf(current).spec.mode === 'monitor');
-  return switches.flatMap(({ targets }) => targets).find(isStale)?.name;
+  return switches.flatMap(({ targets }) => targets).find(isStale)?.namespace.name;
 }
 
-function isStale({ policy, policies }: PreviewTarget): boolean {
-  const stored = policies.find(({ metadata }) => metadata.name === policy.metadata.name);
+function isStale({ policy, namespace }: PreviewTarget): boolean {
+  const stored = namespace.policies.find(({ metadata }) => metadata.name === policy.metadata.name);
   if (stored === undefined || managerOf(stored) !== managerOf(policy)) return false;
   const { generation = 1 } = stored.metadata;
   if ((stored.status?.observedGeneration ?? generation) < generation) return true;

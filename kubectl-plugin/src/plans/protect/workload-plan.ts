@@ -6,13 +6,13 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { printLine, type Terminal, type Warning } from '../../base/terminal.ts';
+import { reportError } from '../../base/error-text.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import {
   type Change,
   findObject,
   ignoreForbidden,
-  listObjects,
   objectAt,
   POLICIES,
   policyOf,
@@ -23,7 +23,6 @@ import {
 import { containerNames, parseWorkload, templatePolicy } from '../../cluster/workloads.ts';
 import { counted, shortList } from '../../output/named.ts';
 import { type Column, formatTable } from '../../output/table.ts';
-import { fetchWorkloadFacts } from '../../model/protection-facts.ts';
 import { warnOfUnreadyPods } from '../../views/workloads/stalled-rollout.ts';
 import { describeWorkloads, type WorkloadDetails } from '../../model/workload-rows.ts';
 import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
@@ -49,6 +48,7 @@ import {
   type StepAction,
 } from './workload-steps.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { EVERYTHING, readNamespaces } from '../../model/namespace-reader.ts';
 
 export const DEFAULT_PARALLEL = 5;
 export const RESULTS = { monitor: 'monitored', protect: 'in protect mode' } as const;
@@ -91,18 +91,19 @@ export interface WorkloadPlan extends Plan {
 
 /** Lists the workloads of one namespace, or of all if `namespace` is undefined. `note` receives any read problems. */
 export async function listCandidates(
-  { client }: Connection,
+  { reader }: Connection,
   namespace: string | undefined,
   note: (line: string) => void,
 ): Promise<readonly Candidate[]> {
-  const readNamespaces = async () =>
+  const readObjects = async () =>
     namespace === undefined
-      ? await listObjects(client, NAMESPACES, undefined)
-      : [await findObject(client, { ...NAMESPACES, singular: 'namespace' }, { name: namespace })];
-  const [{ namespaces, forbidden }, objects = []] = await Promise.all([
-    fetchWorkloadFacts(client, namespace, note),
-    readNamespaces().catch(ignoreForbidden),
+      ? await reader.list(NAMESPACES, undefined)
+      : [await findObject(reader, { ...NAMESPACES, singular: 'namespace' }, { name: namespace })];
+  const [{ all: namespaces, forbidden, unreadable }, objects = []] = await Promise.all([
+    readNamespaces(reader, namespace, EVERYTHING),
+    readObjects().catch(ignoreForbidden),
   ]);
+  for (const error of unreadable) note(reportError(error).text);
   // Workloads of any kind can share a policy. With an incomplete list, the command could change a policy that an unseen
   // workload uses too.
   if (forbidden.length > 0)
@@ -112,12 +113,11 @@ export async function listCandidates(
     );
   const terminating = new Set(objects.map((each) => each?.metadata.deletionTimestamp && each.metadata.name));
   return namespaces.flatMap((facts) => {
-    const owned = Map.groupBy(facts.workloads, ({ owner }) => owner && `${owner.kind}/${owner.name}`);
     const workloads = describeWorkloads(facts);
     const stepRisks = new StepRisks(facts, workloads, []);
     return workloads.map((workload) => {
-      const { row, own, object } = workload;
-      const jobs = (object && owned.get(object.key)) ?? [];
+      const { row, own, object, owned } = workload;
+      const jobs = object === undefined ? [] : owned;
       const hasRun = row.pods > 0 || jobs.some((job) => labelOf(job) === own?.metadata.name);
       return { ...workload, hasRun, stepRisks, isTerminating: terminating.has(facts.name) };
     });

@@ -3,7 +3,6 @@
 import { withSettings } from '@runtime-enforcer/api/policy/effective-rules';
 import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { describeCosts } from '@runtime-enforcer/api/policy/setting-texts';
 import { scopeFor } from '../../evidence/narrow-scope.ts';
 import type { Advice } from '../../advice/adviser.ts';
@@ -22,21 +21,15 @@ import {
   rulesFor,
 } from '../../views/advice/violation-remedies.ts';
 import { findFindings, type Finding } from '../../forecast/workload-findings.ts';
-import { WorkloadOrigins } from '../../model/lasting-scope.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
 import { pluginPrefix } from '../../base/programs.ts';
-import type { PreviewTarget } from './protection-preview.ts';
+import { listPoliciesAfter, type PreviewTarget } from './protection-preview.ts';
 
 /** The most files that the preview lists for one workload. Further files appear once these are resolved. */
 export const SHOWN_FILES = 10;
 const HOST_FILES = { foreignRoot: 'Allow' } as const;
 
 export interface TaskContext {
-  readonly productNamespaces: ReadonlySet<string> | undefined;
-  /** The proposals of each namespace. */
-  readonly proposals: ReadonlyMap<string, readonly WorkloadPolicyProposal[]>;
-  /** Whether the user may not list the proposals, so that `proposals` lacks them. */
-  readonly areProposalsHidden?: boolean;
   /**
    * Whether another part of the preview already suggests exceptions for shells. If so, the warnings for each workload
    * leave those shells out.
@@ -53,33 +46,24 @@ type TaskAdvice = Paragraph & { readonly showsEvidence?: true };
 export function previewTasks(targets: readonly PreviewTarget[], context: TaskContext): Warning[] {
   const warnings: Warning[] = [];
   for (const target of targets) {
-    const { namespace, name } = target.policy.metadata;
+    const { namespace } = target;
     const policy = withLastingExceptions(target.policy);
-    const sources = {
-      ...target,
-      policy,
-      policies: [...target.policies.filter(({ metadata }) => metadata.name !== name), policy],
-      violations: target.policies.flatMap(({ status }) => status?.violations ?? []),
-      acknowledged: target.policies
-        .flatMap(({ status }) => status?.acknowledgedViolations ?? [])
-        .map(({ violation }) => violation),
-      proposals: context.proposals.get(namespace) ?? [],
-    };
-    for (const [key, all] of findFindings(sources, context.productNamespaces)) {
+    const policies = listPoliciesAfter({ namespace, policy });
+    for (const [{ title }, all] of findFindings({ namespace, policy, policies })) {
       const execs = context.offersShells ? all.map(({ exec }) => exec) : [];
       const steps = adviseNow(policy, [], execs);
       const findings = all.filter((_, index) => steps[index]?.entry === undefined);
       if (findings.length === 0) continue;
       const tasks = findings
         .slice(0, SHOWN_FILES)
-        .map((finding) => ({ finding, advice: adviseOn(finding, policy, target.policies) }));
+        .map((finding) => ({ finding, advice: adviseOn(finding, policy, namespace.policies) }));
       const details = formatTasks(tasks);
       const further = findings.length - SHOWN_FILES;
       if (further > 0)
         details.push(
           `After you have resolved the files above, the next preview shows ${counted(further, 'further file')}.`,
         );
-      const warning = `${key.replace('/', ` ${namespace}/`)} runs what the policy does not allow:`;
+      const warning = `${title} runs what the policy does not allow:`;
       warnings.push({ warning, details: details.map(indentLine) });
     }
   }
@@ -101,8 +85,12 @@ export function findAllowCommand(finding: Finding, target: PreviewTarget): Parag
 }
 
 function findFirstAdvice(finding: Finding, target: PreviewTarget): TaskAdvice | undefined {
-  const exec = new WorkloadOrigins(target).place(finding.exec);
-  const advice = adviseOn({ ...finding, exec }, withLastingExceptions(target.policy), target.policies);
+  const exec = target.namespace.place(finding.exec);
+  const advice = adviseOn(
+    { ...finding, exec },
+    withLastingExceptions(target.policy),
+    target.namespace.policies,
+  );
   return advice.find(({ commands = [] }) => commands.length > 0);
 }
 

@@ -18,6 +18,7 @@ import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { reportError } from '../../base/error-text.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { escapeLine, indentLine, type Line } from '../../base/line.ts';
 import { type Note, printLine } from '../../base/terminal.ts';
@@ -30,7 +31,6 @@ import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts'
 import { BULK_REASON, listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
-import { fetchWorkloadFacts } from '../../model/protection-facts.ts';
 import { adviseOnAllNamespaces } from '../../views/advice/shared-entries.ts';
 import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
 import { describeReach, warnOfLeftCommands } from '../../views/exceptions/left-commands.ts';
@@ -40,6 +40,7 @@ import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { toIdCommand } from './policy-entries.ts';
 import { awaitClusterPolicy } from '../waits.ts';
+import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
 
 const UNLISTED_COST =
   'this command may overlook a program that is not from the image, and an exception may not cover the next Job or the next version of a workload';
@@ -63,13 +64,17 @@ export async function planBulkAllow(
   connection: Connection,
   { name, namespace, reason = BULK_REASON }: GrantRequest,
 ): Promise<Plan> {
-  const { client } = connection;
   const target = objectAt(connection, CLUSTER_POLICIES, name);
-  const notes: Note[] = [];
-  const [stored, { namespaces, forbidden }] = await Promise.all([
+  const [stored, { all: namespaces, forbidden, unreadable }] = await Promise.all([
     target.get(),
-    fetchWorkloadFacts(client, namespace, (line) => notes.push(line)),
+    readNamespaces(connection.reader, namespace, {
+      ...PODS_AND_OBJECTS,
+      policies: 'required',
+      proposals: 'optional',
+      agents: 'installed',
+    }),
   ]);
+  const notes: Note[] = unreadable.map((error) => reportError(error).text);
   const source = clusterPolicyOf(stored);
   const hasTrial = source.spec.trial !== undefined;
   const isCopy = (policy: WorkloadPolicy): boolean =>

@@ -18,8 +18,9 @@ import { PluginError } from '../../base/plugin-error.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { findStartMs } from '../../forecast/workload-history.ts';
-import { groupByWorkload, listWorkloads } from '../../model/workload-pods.ts';
 import { workloadOfViolation } from '../../model/workload-rows.ts';
+import { ClusterReader } from '../../cluster/cluster-reader.ts';
+import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
 
 const INSIST = 'To switch to protect mode anyway, run the command with --yes.';
 
@@ -63,16 +64,12 @@ export async function findEntrypointHarm(
   );
   if (records.length === 0 && unseen.length === 0) return undefined;
 
-  const { of, forbidden } = await listWorkloads(client, namespace);
-  const listed = of(namespace);
-  const workloads = groupByWorkload(listed);
+  const listed = await readNamespace(new ClusterReader(client), namespace, PODS_AND_OBJECTS);
   const denied = records.filter((record) => {
-    const workload = workloads.get(workloadOfViolation(record));
-    if (workload === undefined) return forbidden.length > 0;
+    const workload = listed.workloadOfRecord(record);
+    if (!workload.isActive) return listed.forbidden.length > 0;
     const isActive = policy.status?.violations.includes(record) === true;
-    return [workload.template ?? [], workload.pods]
-      .flat()
-      .some((pod) => mayRepeat(record, pod, { isActive }));
+    return workload.specs.some((pod) => mayRepeat(record, pod, { isActive }));
   });
   if (denied.length > 0) {
     const entrypoints = denied.map(

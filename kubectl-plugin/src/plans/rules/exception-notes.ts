@@ -70,7 +70,7 @@ async function readOrigin(
   namespace: string,
   workload: WorkloadReference,
 ): Promise<WorkloadOrigin> {
-  return (await readOrigins(client, namespace, [workload])).of(workload);
+  return (await readOrigins(client, namespace, [workload])).originOf(workload);
 }
 
 /**

@@ -85,7 +85,7 @@ async function listSubjects(
   if (covered.length > 0) return { subjects: covered, areGuessed: false };
   const { workload } = scope;
   const origin =
-    workload && (await readOrigins(client, namespace, [workload]).catch(ignoreApiError))?.of(workload);
+    workload && (await readOrigins(client, namespace, [workload]).catch(ignoreApiError))?.originOf(workload);
   const all = origin?.containers ?? [...writtenRules(policy.spec).keys()];
   const names = scope.container === undefined ? all : [scope.container];
   const subjects = names.map((container) => ({ container, workload, image: scope.image }));

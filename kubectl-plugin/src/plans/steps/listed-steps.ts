@@ -14,7 +14,6 @@ import {
   describeWorkloads,
   distinctViolations,
   type WorkloadDetails,
-  type WorkloadFacts,
   workloadOfViolation,
 } from '../../model/workload-rows.ts';
 import { findRestart } from '../protect/readiness-steps.ts';
@@ -23,6 +22,7 @@ import { chooseGradualStep, chooseNextStep } from './choice.ts';
 import { StepRisks, underNamespacePolicy } from './risks.ts';
 import { type Step, toReadyAfterWords, toWords } from './step.ts';
 import { describeInNewPod, type Suggestion, toEvidenceStep, toSuggestion } from './suggestion.ts';
+import type { Namespace } from '../../model/namespace.ts';
 
 /** The workloads of one namespace, and what is needed to check their steps. */
 interface Listing {
@@ -33,7 +33,7 @@ interface Listing {
 
 /** Lists the workloads of a namespace by name, each with its number of violations and the command to run next. */
 export function listWorkloadSteps(
-  facts: WorkloadFacts,
+  facts: Namespace,
   verdicts: readonly NamedReadiness[],
   selector?: LabelSelector,
 ): readonly AdvisedWorkload[] {
@@ -45,10 +45,10 @@ export function listWorkloadSteps(
   return listing.workloads
     .filter((each) => isSelected(each, selector))
     .map((workload) => {
-      const { row, policies } = workload;
+      const { key, row, policies } = workload;
       const isUnreadable = policies.some((each) => statusErrorOf(each) !== undefined);
-      const violations = isUnreadable ? null : (violationsOf.get(`${row.kind}/${row.name}`)?.length ?? 0);
-      const verdict = verdictsByKey.get(`${row.kind}/${row.name}`);
+      const violations = isUnreadable ? null : (violationsOf.get(key)?.length ?? 0);
+      const verdict = verdictsByKey.get(key);
       const step = chooseNextStep(workload, { violations, verdict, policies: facts.policies });
       const isReasonNoted =
         verdict?.readiness.cause === 'unconfirmed' &&
@@ -71,7 +71,7 @@ export function listWorkloadSteps(
  * Each has the command to run next.
  */
 export function listAbsentSteps(
-  facts: WorkloadFacts,
+  facts: Namespace,
   verdicts: readonly NamedReadiness[],
   rows: readonly AdvisedWorkload[],
 ): AbsentWorkload[] {
@@ -85,7 +85,7 @@ export function listAbsentSteps(
   });
 }
 
-function createListing(facts: WorkloadFacts, verdicts: readonly NamedReadiness[]): Listing {
+function createListing(facts: Namespace, verdicts: readonly NamedReadiness[]): Listing {
   const workloads = describeWorkloads(facts);
   return { workloads, verdicts, risks: new StepRisks(facts, workloads, verdicts) };
 }
@@ -133,7 +133,7 @@ function adviseWaiting(
   if (step.kind !== 'restart') return advise(command);
 
   const key = verdict.stepKey ?? verdict.key;
-  const restarted = workloads.find(({ row }) => `${row.kind}/${row.name}` === key);
+  const restarted = workloads.find((each) => each.key === key);
   const denial = restarted && risks.findInRestart(restarted);
   if (restarted === undefined || denial === undefined) {
     const { judged } = verdicts.find((each) => each.key === key) ?? verdict;

@@ -5,9 +5,10 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { DenialForecast, type ForecastDenial } from '../../forecast/denial-forecast.ts';
 import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
-import type { WorkloadDetails, WorkloadFacts } from '../../model/workload-rows.ts';
+import type { WorkloadDetails } from '../../model/workload-rows.ts';
 import { findMissedPods } from '../protect/workload-steps.ts';
 import type { Step } from './step.ts';
+import type { Namespace } from '../../model/namespace.ts';
 
 export type Risk =
   | { readonly kind: 'outage'; readonly outage: string; readonly readyFor: WorkloadPolicy | undefined }
@@ -24,11 +25,7 @@ export class StepRisks {
   /** A workload that is not ready for the protect mode of the namespace's policy with `allPods`, if there is one. */
   readonly #unready: NamedReadiness | undefined;
 
-  constructor(
-    facts: WorkloadFacts,
-    workloads: readonly WorkloadDetails[],
-    verdicts: readonly NamedReadiness[],
-  ) {
+  constructor(facts: Namespace, workloads: readonly WorkloadDetails[], verdicts: readonly NamedReadiness[]) {
     this.#policies = facts.policies;
     this.#forecast = new DenialForecast(facts, workloads);
     const checked = verdicts.flatMap((each) => underNamespacePolicy(each) ?? []);

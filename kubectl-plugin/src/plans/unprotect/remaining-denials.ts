@@ -8,17 +8,17 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { pluginPrefix } from '../../base/programs.ts';
-import { findInstallation, listPolicies } from '../../model/protection-facts.ts';
+import { listPolicies } from '../../model/protection-facts.ts';
 import { ignoreForbidden } from '../../cluster/objects.ts';
 import { named, shortList } from '../../output/named.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { groupByWorkload, listWorkloads, toWorkloadKey } from '../../model/workload-pods.ts';
-import { podStatesIn } from '../../model/workload-rows.ts';
 import type { Shortfall } from '../plan.ts';
 import { clusterScope } from '../protect/namespace-policy.ts';
 import { findMissingCopies } from './missing-copies.ts';
+import { ClusterReader } from '../../cluster/cluster-reader.ts';
+import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
 
 export const FOR_AN_HOUR = '--for 1h --reason incident';
 
@@ -85,29 +85,20 @@ async function listDenials(
 ): Promise<Denial[]> {
   const denying = all.filter((each) => !isTrial(each) && mayDeny(each.spec, undefined, clusterNowMs()));
   if (denying.length === 0) return [];
-  const [listed, installation] = await Promise.all([
-    listWorkloads(client, namespace),
-    findInstallation(client),
-  ]);
+  const { of } = await readNamespaces(new ClusterReader(client), namespace, {
+    ...PODS_AND_OBJECTS,
+    agents: 'installed',
+  });
   const denials: Denial[] = [];
   for (const [name, policies] of Map.groupBy(all, ({ metadata }) => metadata.namespace)) {
-    const facts = {
-      ...listed.of(name),
-      ...installation,
-      agentNodes: undefined,
-      name,
-      policies,
-      proposals: [],
-    };
+    const facts = of(name);
     // If the user may not list pods, it is unknown which policies are in use. Count every policy that may deny programs,
     // because `unprotect` would otherwise report success while one of them keeps denying.
     if (facts.pods === undefined)
       denials.push(...policies.filter((each) => denying.includes(each)).map((policy) => ({ policy })));
     // A workload without pods, such as a CronJob between two runs, is checked through its pod template.
-    const pods = [...groupByWorkload(facts).values()].flatMap(({ pods, template }) =>
-      pods.length > 0 ? pods : (template ?? []),
-    );
-    for (const state of podStatesIn(facts, pods)) {
+    const pods = facts.activeWorkloads.flatMap(({ podsOrTemplate }) => podsOrTemplate);
+    for (const state of facts.statesOf(pods, policies)) {
       const workload = { kind: state.workloadKind, name: state.workloadName };
       for (const { policy, mode } of state.policies)
         if (mode !== 'monitor') denials.push({ policy, workload });
@@ -120,7 +111,10 @@ function narrowTo(scope: PausedScope, denial: Denial): Denial[] {
   if (scope.kind !== 'workloads') return [denial];
   const { policy, workload } = denial;
   const isNamed = scope.workloads.some(
-    (each) => each.namespace === policy.metadata.namespace && toWorkloadKey(each) === toWorkloadKey(workload),
+    (each) =>
+      each.namespace === policy.metadata.namespace &&
+      each.kind === workload?.kind &&
+      each.name === workload.name,
   );
   return isNamed ? [denial] : [];
 }

@@ -20,11 +20,12 @@ import {
   proposalOf,
   PROPOSALS,
 } from '../../cluster/objects.ts';
-import { errorsOf, isParsed, orError, toAgentFacts } from '../../model/protection-facts.ts';
+import { isParsed, orError, toAgentFacts } from '../../model/protection-facts.ts';
 import { toWorkloadObject, workloadSelector } from '../../model/workload-pods.ts';
 import { WORKLOADS } from '../../cluster/workloads.ts';
 import { type NamespaceModel, toNamespaceModel } from './namespace-model.ts';
 import { createResourceWatch } from './resource-watch.ts';
+import { Namespace } from '../../model/namespace.ts';
 
 /** Changes that arrive within this time are combined into one update of the page. */
 const DEBOUNCE_MS = 150;
@@ -143,24 +144,19 @@ export class ClusterCache {
     // A user who may not list pods across the cluster cannot find out where Runtime Enforcer is installed. In that
     // case, look for its pods in this namespace.
     const own = toAgentFacts(toComponents(pods.values(name), webhooks.values()));
-    const contents = {
+    const namespace = new Namespace({
       name,
-      policies: policies.values(name).filter(isParsed),
-      proposals: proposals.values(name).filter(isParsed),
-      areProposalsHidden: proposals.isForbidden(),
-      unreadable: errorsOf([...policies.values(name), ...proposals.values(name)]),
+      policies: policies.values(name),
+      proposals: proposals.values(name),
       pods: pods.isForbidden() ? undefined : pods.values(name),
-      workloads: workloads.flatMap((watch) => watch.values(name)),
+      objects: workloads.flatMap((watch) => watch.values(name)),
       containerEvents: events.isForbidden() ? undefined : toContainerEvents(events.values(name) as Event[]),
-      ...this.#agents,
-      productNamespaces: this.#agents.productNamespaces ?? own.productNamespaces,
-    };
-    return toNamespaceModel(contents, {
-      clusterPolicies: clusterPolicies.values().filter(isParsed),
+      agents: { ...this.#agents, productNamespaces: this.#agents.productNamespaces ?? own.productNamespaces },
       // Leave Events out of the resources that the user may not watch. Readiness for protect mode can be checked
       // without Events, so a missing permission for them must not stop that check. The plugin's commands do the same.
       forbidden: this.#listForbidden().filter((plural) => plural !== EVENTS.plural),
     });
+    return toNamespaceModel(namespace, clusterPolicies.values().filter(isParsed));
   }
 }
 

@@ -1,5 +1,6 @@
 import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';
@@ -12,17 +13,16 @@ import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { type CheckedContainers, listCheckedContainers } from '../../model/exception-coverage.ts';
 import { isFinished } from '../../base/kube-types.ts';
 import { withSteps } from '../../plans/protect/readiness-steps.ts';
-import { listReadiness, type ReadinessContext } from '../../forecast/listed-readiness.ts';
+import { listReadiness } from '../../forecast/listed-readiness.ts';
 import { withUnlistableNotes } from '../../views/workloads/unlistable-workloads.ts';
-import { ownersIn } from '../../model/workload-pods.ts';
 import { countPodsByPolicy } from '../../model/pod-protection.ts';
-import { podStatesIn, type WorkloadFacts } from '../../model/workload-rows.ts';
 import { describeAbsentWorkload } from '../../forecast/absent-workloads.ts';
 import { listAbsentSteps, listWorkloadSteps } from '../../plans/steps/listed-steps.ts';
 import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
 import { STATES, type WorkloadRow, type WorkloadState } from '../../model/workload-row.ts';
 import { groupViolations } from './violation-groups.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import type { Namespace } from '../../model/namespace.ts';
 
 export type StateCounts = Readonly<Record<WorkloadState, number>>;
 
@@ -51,20 +51,14 @@ export interface TemporaryMonitor {
   readonly isManaged: boolean;
 }
 
-export interface NamespaceContents extends WorkloadFacts {
-  /** One error for each policy, proposal or status that cannot be parsed. */
-  readonly unreadable: readonly Error[];
-}
-
 /** The objects of a namespace, and what the page derives from them, such as workload states and grouped violations. */
 export type NamespaceModel = Readonly<ReturnType<typeof toNamespaceModel>>;
 
-export function toNamespaceModel(stored: NamespaceContents, context: ReadinessContext) {
-  // Readiness for protect mode is checked first, because that check also needs the pods that have finished. The rest of
-  // this function uses only the unfinished pods.
-  const verdicts = withSteps(stored, listReadiness(stored, context));
-  const contents = { ...stored, pods: stored.pods?.filter((pod) => !isFinished(pod)) };
-  const { policies, pods = [], agentNodes } = contents;
+export function toNamespaceModel(contents: Namespace, clusterPolicies: readonly ClusterWorkloadPolicy[]) {
+  const verdicts = withSteps(contents, listReadiness(contents, clusterPolicies));
+  const { policies } = contents;
+  const { agentNodes, installedNodes } = contents.agents;
+  const pods = contents.pods?.filter((pod) => !isFinished(pod)) ?? [];
   const { clusterWide, namespaceWide, namespaceDefault } = summarizePolicies(policies);
   const managedBy = clusterWide && managerOf(clusterWide);
   const rows = withUnlistableNotes(listWorkloadSteps(contents, verdicts), policies).map(
@@ -74,20 +68,25 @@ export function toNamespaceModel(stored: NamespaceContents, context: ReadinessCo
       openings: row.openUntil === undefined ? [] : findOpenings(policies, row),
     }),
   );
-  const judged = podStatesIn(contents, pods);
+  const judged = contents.statesOf(pods);
   // Find the nodes that run pods but have no ready agent. A node may have been excluded from the agent's DaemonSet on
   // purpose, so report it only if it has an agent pod, or if a pod's enforcement there is not confirmed.
   const withoutAgent = judged
     .filter(
       ({ nodeName, enforcementProblem }) =>
-        enforcementProblem === 'notConfirmed' || contents.installedNodes?.has(nodeName),
+        enforcementProblem === 'notConfirmed' || installedNodes?.has(nodeName),
     )
     .map(({ nodeName }) => nodeName)
     .filter((name) => name !== '' && agentNodes?.has(name) === false)
     .map((name) => ({ name, code: 'Missing', message: 'no agent is ready on the node' }));
   let checked: CheckedContainers | undefined;
   return {
-    ...contents,
+    namespace: contents,
+    name: contents.name,
+    policies,
+    proposals: contents.proposals,
+    unreadable: contents.unreadable,
+    outage: contents.agents.outage,
     rows,
     absentWaiting: listAbsentSteps(contents, verdicts, rows).map(describeAbsentWorkload),
     counts: countStates(rows),
@@ -104,12 +103,12 @@ export function toNamespaceModel(stored: NamespaceContents, context: ReadinessCo
      */
     checkedContainers: () => {
       if (contents.pods === undefined) return undefined;
-      checked ??= listCheckedContainers({ ...contents, pods, owners: ownersIn(contents) });
+      checked ??= listCheckedContainers([contents]);
       return checked;
     },
     violations: groupViolations(
       policies.filter(isReadable),
-      contents.pods && new Map(contents.pods.map((pod) => [pod.metadata.name, pod])),
+      contents.pods && new Map(pods.map((pod) => [pod.metadata.name, pod])),
     ),
     nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),
   };

@@ -125,8 +125,8 @@ function mayCoverNextRun(
   if (workload === undefined) return image !== undefined;
   return models
     .filter(({ name }) => name === (namespace ?? name))
-    .flatMap(({ workloads }) => workloads.filter(({ key }) => key === `${workload.kind}/${workload.name}`))
-    .some(({ template }) => container === undefined || containerNames(template).includes(container));
+    .flatMap((model) => model.namespace.workload(workload).template ?? [])
+    .some((template) => container === undefined || containerNames(template).includes(container));
 }
 
 /** The rules of a container as the page shows them. They are shown as written, without merging in the default rules. */

@@ -23,13 +23,13 @@ import type {
 } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { describeCoverage } from '../../views/proposals/proposal-findings.ts';
 import type { NamespaceModel } from './namespace-model.ts';
-import { workloadKeyOf } from '../../model/workload-rows.ts';
 import { summarizeProposal } from '../../review/proposal-summary.ts';
 import type { LearningFindings } from '../../plans/proposals/promotion.ts';
 import type { ObjectRef } from '../../cluster/objects.ts';
 import { matching, toPaged } from './paging.ts';
 import type { Route } from './route.ts';
 import { pluginPrefix } from '../../base/programs.ts';
+import { refOfProposal } from '../../model/namespace.ts';
 
 export interface LearnedEntry {
   readonly executable: string;
@@ -42,10 +42,9 @@ export interface LearnedEntry {
 export type LearnedContainer = ReturnType<typeof toProposalView>['containers'][number];
 
 /** Returns the data for the view of a proposal: what `proposal review` reports, grouped by container. */
-export function toProposalView(proposal: WorkloadPolicyProposal, { workloads }: NamespaceModel) {
+export function toProposalView(proposal: WorkloadPolicyProposal, model: NamespaceModel) {
   const { metadata, spec } = proposal;
-  const workload = workloadKeyOf(proposal);
-  const podSpec = workloads.find(({ key }) => key === workload)?.template.spec;
+  const podSpec = model.namespace.workload(refOfProposal(proposal)).template?.spec;
   const { paths } = reviewProposal(proposal);
   const patterns = reviewPatterns(spec.rulesByContainer, podSpec);
   const conditions = proposeConditions(proposal, podSpec);
@@ -196,12 +195,10 @@ function findProposals(models: readonly NamespaceModel[], search: string): reado
 }
 
 function listProposals(model: NamespaceModel) {
-  const podSpecs = new Map(model.workloads.map(({ key, template }) => [key, template.spec]));
   const rows = model.proposals.map((proposal) => {
     const { namespace, name } = proposal.metadata;
-    const key = workloadKeyOf(proposal);
-    const [kind = '', workload = ''] = key.split('/');
-    const { gaps, concerns } = summarizeProposal(proposal, podSpecs.get(key));
+    const { ref, template } = model.namespace.workload(refOfProposal(proposal));
+    const { gaps, concerns } = summarizeProposal(proposal, template?.spec);
     const lists = [...proposal.spec.rulesByContainer.values()].flatMap(({ executables }) => [
       executables.allowed,
       executables.allowedPatterns ?? [],
@@ -209,7 +206,7 @@ function listProposals(model: NamespaceModel) {
     return {
       namespace,
       name,
-      workload: { namespace, kind, name: workload },
+      workload: { namespace, kind: ref.kind, name: ref.name },
       programs: lists.flat().length,
       /** The reasons to review this proposal before promoting it, such as incomplete learning. */
       concerns: [...gaps, ...concerns],

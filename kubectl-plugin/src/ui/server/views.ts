@@ -25,8 +25,6 @@ import type { Route } from './route.ts';
 import { selectWorst } from './violation-groups.ts';
 import { countViolations, reportingOf, toViolationPage, toViolationsView } from './violation-view.ts';
 import type { ObjectRef } from '../../cluster/objects.ts';
-import { groupByWorkload } from '../../model/workload-pods.ts';
-import { podStatesIn } from '../../model/workload-rows.ts';
 import { formatCsv } from '../../output/csv.ts';
 import { CSV_COLUMNS } from '../../forecast/listed-workload.ts';
 import { STATES } from '../../model/workload-row.ts';
@@ -328,7 +326,8 @@ export function toWorkloadList(snapshot: ClusterSnapshot, route: Route) {
 function toWorkloadView(model: NamespaceModel, route: Route) {
   const workload = model.rows.find(({ kind, name }) => `${kind}/${name}` === route.name);
   if (workload === undefined) return undefined;
-  const pods = podStatesIn(model, groupByWorkload(model).get(route.name)?.pods ?? [])
+  const pods = model.namespace
+    .statesOf(model.namespace.workload(workload).pods)
     .map(({ podName, nodeName, state, note }) => ({ name: podName, node: nodeName, state, note }))
     .sort((one, other) => STATES.indexOf(one.state) - STATES.indexOf(other.state));
   const violations = model.violations.filter((group) => group.workload === route.name);

@@ -4,7 +4,7 @@ import type { Pod } from '../../base/kube-types.ts';
 import { isReady, isTerminating } from '../../cluster/components.ts';
 import { describeCommittedLabel } from '../../cluster/git-managers.ts';
 import { ALL_PODS_STOP } from '../../model/rollout-progress.ts';
-import type { WorkloadPods } from '../../model/workload-pods.ts';
+import type { Workload } from '../../model/workload.ts';
 
 /**
  * The warning for a workload that a Kubernetes operator manages. It says why adding, changing or removing the policy
@@ -72,7 +72,7 @@ export interface Replacement {
  */
 export function findReplacement(
   { kind, name, namespace }: Readonly<Record<'kind' | 'name' | 'namespace', string>>,
-  { object, pods }: Pick<WorkloadPods, 'object' | 'pods'>,
+  { object, pods }: Pick<Workload, 'object' | 'pods'>,
   missed: readonly Pod[],
 ): Replacement | undefined {
   if (kind === 'Job' || kind === 'CronJob') return undefined;

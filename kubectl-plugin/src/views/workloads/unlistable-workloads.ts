@@ -12,8 +12,8 @@ import { formatNotes, type WorkloadNote } from '../../model/workload-notes.ts';
 import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
 import { findUnlistable } from '../advice/shell-suggestions.ts';
 import { rulesFor } from '../advice/violation-remedies.ts';
-import type { WorkloadKey } from '../../model/workload-pods.ts';
 import { workloadOfViolation } from '../../model/workload-rows.ts';
+import { toWorkloadKey } from '../../model/workload.ts';
 
 export const UNLISTABLE_NOTE =
   'its shell commands vary too much for a rule to allow them, so protect mode denies them';
@@ -27,19 +27,18 @@ export function withUnlistableNotes(
   policies: readonly WorkloadPolicy[],
   showsNote: (row: AdvisedWorkload) => boolean = () => true,
 ): AdvisedWorkload[] {
-  const keyOf = ({ kind, name }: AdvisedWorkload): WorkloadKey => `${kind}/${name}`;
-  const asked = new Set(rows.filter(showsNote).map(keyOf));
+  const asked = new Set(rows.filter(showsNote).map(toWorkloadKey));
   const found = new Set(
     policies.filter(isReadable).flatMap((policy) => findUnlistableWorkloads(policy, asked)),
   );
   return rows.map((row) => {
-    if (!found.has(keyOf(row))) return row;
+    if (!found.has(toWorkloadKey(row))) return row;
     const notes: WorkloadNote[] = [...row.notes, { kind: 'unlistable', text: UNLISTABLE_NOTE }];
     return { ...row, note: formatNotes(notes), notes };
   });
 }
 
-function findUnlistableWorkloads(policy: WorkloadPolicy, asked: ReadonlySet<WorkloadKey>): WorkloadKey[] {
+function findUnlistableWorkloads(policy: WorkloadPolicy, asked: ReadonlySet<string>): string[] {
   const doubtful: ViolationRecord[] = [];
   const callerKey = (record: ViolationRecord): string =>
     JSON.stringify([scopeFor(policy, record), record.containerName, record.caller]);
