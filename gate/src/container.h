@@ -22,6 +22,8 @@ struct container {
 	// Whether the controller has noted on the pod that its namespace has a cluster policy.
 	bool has_cluster_policy;
 	bool is_static;
+	// Whether the pod has the label that the DaemonSet controller sets. A pod's author can set it too.
+	bool is_of_daemon_set;
 	bool is_on_host_network;
 	// The container's first process, or 0 if the runtime does not name it.
 	uint32_t pid;

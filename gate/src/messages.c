@@ -8,6 +8,7 @@
 #define POLICY_LABEL "runtimeenforcer.kubewarden.io/policy"
 #define MODE_LABEL "runtimeenforcer.kubewarden.io/mode"
 #define COPY_ANNOTATION "runtimeenforcer.kubewarden.io/managed-policy"
+#define DAEMON_SET_LABEL "pod-template-generation"
 // The kubelet sets this annotation on the node, so a tenant cannot forge it.
 #define SOURCE_ANNOTATION "kubernetes.io/config.source"
 
@@ -118,6 +119,7 @@ static void decode_container(struct bytes pod, struct bytes container, struct co
 	copy_name(out->namespace, get_bytes(pod, POD_NAMESPACE));
 	copy_name(out->policy, get_entry(pod, POD_LABELS, POLICY_LABEL));
 	out->asks_for_monitor = equals(get_entry(pod, POD_LABELS, MODE_LABEL), "monitor");
+	out->is_of_daemon_set = get_entry(pod, POD_LABELS, DAEMON_SET_LABEL).size > 0;
 	out->has_cluster_policy = get_entry(pod, POD_ANNOTATIONS, COPY_ANNOTATION).size > 0;
 	struct bytes source = get_entry(pod, POD_ANNOTATIONS, SOURCE_ANNOTATION);
 	out->is_static = source.size > 0 && !equals(source, "api");

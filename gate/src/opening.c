@@ -4,6 +4,7 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include "owner.h"
 #include "paths.h"
@@ -17,6 +18,8 @@
 // How long the gate expects the agent's pod after a boot, counted from the first pod that the kubelet has got
 // from the API server.
 #define BOOT_WAIT_S 120
+// How long after the gate's first refusal the agent's pod counts as stuck.
+#define STUCK_AFTER_S 120
 
 static const char CANNOT_MARK[] = "cannot-mark";
 
@@ -115,6 +118,28 @@ const char *start_time_limit(void)
 static bool is_time_limit_over(const struct list *list)
 {
 	return list->max_wait_s > 0 && has_timer_run_for(FIRST_REFUSAL_FILE, list->max_wait_s);
+}
+
+time_t find_end_of_time_limit(const struct list *list)
+{
+	// The file's time gives the same result at each call, so the kubelet can merge the Events of its
+	// retries.
+	struct stat facts;
+	if (list->max_wait_s == 0 || stat(FIRST_REFUSAL_FILE, &facts) != 0)
+		return 0;
+	// Both the file's time and the limit are counted in whole seconds, which can cost two more.
+	return facts.st_mtime + list->max_wait_s + 2;
+}
+
+void note_agent_pod_started(void)
+{
+	start_timer(POD_STARTED_FILE);
+}
+
+bool is_agent_pod_stuck(const struct list *list)
+{
+	return list->max_wait_s > 0 && !has_agent_answered() && !file_exists(POD_STARTED_FILE) &&
+	       has_timer_run_for(FIRST_REFUSAL_FILE, STUCK_AFTER_S);
 }
 
 const char *find_opening(const struct list *list)

@@ -17,6 +17,7 @@
 // The gate writes these files.
 #define FIRST_REFUSAL_FILE GATE_DIRECTORY "/first-refusal"
 #define FIRST_POD_FILE GATE_DIRECTORY "/first-pod"
+#define POD_STARTED_FILE GATE_DIRECTORY "/pod-started"
 #define POD_GONE_FILE LASTING_DIRECTORY "/pod-gone"
 #define FAIL_OPEN_LOCK GATE_DIRECTORY "/fail-open.lock"
 #define SUCCESSION_SOCKET GATE_DIRECTORY "/gate.sock"

@@ -1,12 +1,23 @@
 #include "plugin.h"
 #include "crio.h"
 #include "decision.h"
+#include "opening.h"
 #include "records.h"
 
-// The kubectl plugin recognises a refusal by the first words, which are `REFUSAL_PHRASE` of lib/api.
+// The kubectl plugin reads this text and the time after it (lib/api/src/resources/container-event.ts).
 #define REFUSAL                                                                                              \
 	"the container was prevented from starting by runtime-enforcer: it has a policy in protect mode, "   \
 	"and waits for the agent of Runtime Enforcer, which is not answering on this node"
+
+static void refuse(struct message *answer)
+{
+	char text[sizeof REFUSAL + 64] = REFUSAL;
+	struct list list = read_list(NULL);
+	time_t end = find_end_of_time_limit(&list);
+	if (end != 0)
+		strftime(text, sizeof text, REFUSAL "; the gate opens at %FT%TZ at the latest", gmtime(&end));
+	encode_refusal(text, answer);
+}
 
 bool answer_call(struct plugin *plugin)
 {
@@ -29,7 +40,7 @@ bool answer_call(struct plugin *plugin)
 	if (is_about_container && must_wait(&call)) {
 		if (call.method == METHOD_START && plugin->is_crio && !kill_first_process(&call.container))
 			record_passed(&call.container, "not-stopped");
-		encode_refusal(REFUSAL, &answer);
+		refuse(&answer);
 	} else {
 		encode_acceptance(&call, &answer);
 	}

@@ -120,6 +120,8 @@ void run_pod_gate(struct pod pod)
 {
 	set_own_pod(pod);
 	unlink(leaving_file);
+	// If no gate runs on the host, none has seen this container start.
+	note_agent_pod_started();
 	// Without a handler, the first process of a PID namespace would ignore the signal.
 	signal(SIGTERM, exit_at_once);
 	for (pid_t supervisor = getpid();; sleep(1)) {

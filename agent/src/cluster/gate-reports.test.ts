@@ -1,6 +1,7 @@
 import { mkdtemp, readdir, rm, truncate, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { isUncheckedDaemonSetStart } from '@runtime-enforcer/api/resources/container-event';
 import { startFakeApiServer, type FakeApiServer } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { startMetrics } from '../base/metrics.ts';
@@ -12,14 +13,14 @@ const UID = '0c7f4e3e-7c0f-4d38-9a52-5b4a5a1d2c3b';
 
 let directory: string;
 let server: FakeApiServer;
-let events: { readonly message: string }[];
+let events: Record<'reason' | 'message', string>[];
 let notices: PodNotices;
 
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'gate-reports-'));
   events = [];
   server = await startFakeApiServer((request) => {
-    events.push(JSON.parse(request.body) as { message: string });
+    events.push(JSON.parse(request.body) as Record<'reason' | 'message', string>);
     request.reply(201, {});
   });
   const { log } = fakeReporting();
@@ -65,6 +66,14 @@ describe('the records of the gate', () => {
     ]);
     expect(countsOf(reports)).toEqual({ limit: 1 });
     expect(await readdir(directory)).toEqual([]);
+  });
+
+  it("tell the start of a DaemonSet's pod from other unchecked starts", async () => {
+    await write('passed', record() + record({ reason: 'daemon-set', pod: 'mesh-1', containerId: 'c2' }));
+    const reports = createReports();
+    await reports.report();
+    expect(events.filter(isUncheckedDaemonSetStart)).toMatchObject([{ involvedObject: { name: 'mesh-1' } }]);
+    expect(countsOf(reports)).toEqual({ limit: 1, 'daemon-set': 1 });
   });
 
   it('give nothing if there are none', async () => {

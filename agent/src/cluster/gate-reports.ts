@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs';
 import { rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { DAEMON_SET_CAUSE } from '@runtime-enforcer/api/resources/container-event';
 import {
   object,
   oneOf,
@@ -46,6 +47,7 @@ const REASONS: ReadonlyMap<string, string> = new Map([
     'exempt',
     'the agent may depend on this pod, which is in an exempt namespace, is static, or uses the host network',
   ],
+  ['daemon-set', DAEMON_SET_CAUSE],
   ['undecided', 'only the agent can tell whether the container is in protect mode'],
   ['not-stopped', "the container runtime ignored the gate's refusal"],
 ]);

@@ -148,7 +148,7 @@ groups:
             or label_replace(runtime_enforcer_containers_refused_total, "event", "refused", "", "")
             or label_replace(runtime_enforcer_containers_failed_open_total, "event", "failed_open", "", "")
             or label_replace(runtime_enforcer_containers_bound_late_total, "event", "bound_late", "", "")
-            or label_replace(runtime_enforcer_gate_passed_containers_total{reason=~"limit|no-agent-pod|no-list|cannot-mark"}, "event", "gate_opened", "", "")
+            or label_replace(runtime_enforcer_gate_passed_containers_total{reason=~"limit|daemon-set|no-agent-pod|no-list|cannot-mark"}, "event", "gate_opened", "", "")
             or label_replace(runtime_enforcer_gate_passed_containers_total{reason=~"fail-open|exempt|undecided|not-stopped|unknown"}, "event", "gate_passed", "", "")
             or label_replace(runtime_enforcer_learned_paths_refused_total, "event", "learning_full", "", "")
           )

@@ -334,6 +334,7 @@ export const ALERT_CASES: readonly AlertCase[] = [
   ),
   ...counter('RuntimeEnforcerContainersUnenforced', gatePassed('exempt')),
   ...counter('RuntimeEnforcerGateOpened', gatePassed('limit')),
+  ...counter('RuntimeEnforcerGateOpened', gatePassed('daemon-set')),
   {
     alert: 'RuntimeEnforcerGateOpened',
     atMinute: 20,

@@ -14,6 +14,7 @@ import {
   MODE_LABEL,
   POLICY_LABEL,
 } from '@runtime-enforcer/api/resources/api-names';
+import { parseGateRefusal } from '@runtime-enforcer/api/resources/container-event';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   DRAWN_CONTAINERS,
@@ -311,6 +312,17 @@ describe('the gate opens, and records the start,', () => {
     expect(await runtime.run()).toBe('started');
     expect(await node.passed()).toMatchObject([{ reason }]);
   });
+});
+
+it('each refusal names the end of the time limit, if there is one', async () => {
+  const { node, runtime } = await startGatedNode();
+  const refuse = async () => parseGateRefusal((await runtime.send('create', containerOf())).error ?? '');
+  const first = await refuse();
+  const { mtimeMs } = await stat(node.path('/run/runtime-enforcer/gate/first-refusal'));
+  expect(first).toEqual({ opensAtMs: (Math.floor(mtimeMs / 1_000) + 602) * 1_000 });
+  expect(await refuse()).toEqual(first);
+  await node.writeList([WEB], { maxWaitMs: Infinity });
+  expect(await refuse()).toEqual({ opensAtMs: undefined });
 });
 
 it('a pod with nriFailopen opens the gate although its agent never starts', async () => {

@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { GATE_LOG_LINK, type GateNode, HOST_FILE } from '../../harness/gate/gate-node.ts';
 import { NRI_MODULES, type NriVersion } from '../../harness/nri-runtime/nri-runtime-binary.ts';
@@ -18,12 +19,20 @@ import {
 
 const LAUNCHED = '/run/runtime-enforcer/gate/launched';
 const FIRST_POD = '/run/runtime-enforcer/gate/first-pod';
+const FIRST_REFUSAL = '/run/runtime-enforcer/gate/first-refusal';
 const POD_GONE = '/var/lib/runtime-enforcer/gate/pod-gone';
 
 const REMOVALS: [string, (node: GateNode) => Promise<void>][] = [
   ['an uninstallation', (node) => node.files.removeList()],
   ['installOnHost=false', (node) => node.writeList([WEB], { isOnHost: false })],
 ];
+
+const MESH = { name: 'mesh-1', labels: { [POLICY_LABEL]: 'web', 'pod-template-generation': '1' } };
+
+/** Moves the beginning of one of the gate's timers into the past. */
+async function backdate(node: GateNode, timer: string, seconds: number): Promise<void> {
+  await node.write(timer, `${Number(await readFile(node.path(timer), 'utf8')) - seconds}\n`);
+}
 
 describe('the gate of a pod', () => {
   it('starts again after a crash, and connects again after a restart of the runtime', async () => {
@@ -36,6 +45,13 @@ describe('the gate of a pod', () => {
     const restarted = await startRuntime(node);
     await untilRegistered(restarted);
     expect(await restarted.run()).toBe('creation refused');
+  });
+
+  it('keeps DaemonSets waiting after two minutes, because its own pod has started', async () => {
+    const { node, runtime } = await startGatedNode();
+    expect(await runtime.run(MESH)).toBe('creation refused');
+    await backdate(node, FIRST_REFUSAL, 121);
+    expect(await runtime.run(MESH)).toBe('creation refused');
   });
 
   it('does not stop containers when it hangs', async () => {
@@ -146,7 +162,7 @@ describe('the gate that the runtime launches', () => {
     expect(existsSync(node.path(FIRST_POD))).toBe(false);
     expect(await runtime.run()).toBe('creation refused');
 
-    await node.write(FIRST_POD, `${Number(await readFile(node.path(FIRST_POD), 'utf8')) - 121}\n`);
+    await backdate(node, FIRST_POD, 121);
     await expect.poll(() => runtime.run()).toBe('started');
     expect(existsSync(node.path(POD_GONE))).toBe(true);
   });
@@ -170,6 +186,34 @@ describe('the gate that the runtime launches', () => {
       booting.files.mark('connected');
     });
     expect(await runtime.run()).toBe('started');
+  });
+
+  it("lets only DaemonSets start if the agent's pod is two minutes late, until a container of that pod starts", async () => {
+    const { node, runtime } = await boot();
+    expect(await runtime.run(MESH)).toBe('creation refused');
+    await backdate(node, FIRST_REFUSAL, 60);
+    expect(await runtime.run(MESH)).toBe('creation refused');
+    await backdate(node, FIRST_REFUSAL, 61);
+    expect(await runtime.run(MESH)).toBe('started');
+    expect(await runtime.run()).toBe('creation refused');
+    expect(await node.passed()).toMatchObject([{ reason: 'daemon-set', pod: 'mesh-1' }]);
+
+    await runtime.run({ namespace: 'product', name: 'controller-bbbbb', labels: {} });
+    await runtime.run({ namespace: 'shop', name: 'agent-bbbbb', labels: {} });
+    expect(await runtime.run(MESH)).toBe('started');
+    await runtime.run({ namespace: 'product', name: 'agent-bbbbb', container: 'mount-bpf-fs', labels: {} });
+    expect(await runtime.run(MESH)).toBe('creation refused');
+  });
+
+  it.each<[string, (node: GateNode) => unknown]>([
+    ['there is no time limit', (node) => node.writeList([WEB], { maxWaitMs: Infinity })],
+    ['an agent has answered since the boot', (node) => node.files.mark('connected')],
+  ])('keeps DaemonSets waiting after two minutes if %s', async (_, prepare) => {
+    const { node, runtime } = await boot();
+    await prepare(node);
+    expect(await runtime.run(MESH)).toBe('creation refused');
+    await backdate(node, FIRST_REFUSAL, 121);
+    expect(await runtime.run(MESH)).toBe('creation refused');
   });
 
   it("is replaced by the pod's gate when it dies", async () => {

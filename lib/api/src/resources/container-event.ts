@@ -26,6 +26,29 @@ export const REFUSAL_PHRASE = 'was prevented from starting by runtime-enforcer';
  */
 export const STARTED_UNCHECKED_EVENT = 'ContainerStartedUnchecked';
 
+/** The cause in such an Event if the gate has let the pod of a DaemonSet start. The plugin searches for this text. */
+export const DAEMON_SET_CAUSE =
+  "the agent's pod was unable to start after a reboot, and may depend on this DaemonSet";
+
+export function isUncheckedDaemonSetStart(event: Readonly<Record<'reason' | 'message', string>>): boolean {
+  return event.reason === STARTED_UNCHECKED_EVENT && event.message.includes(DAEMON_SET_CAUSE);
+}
+
+/** The end of the error with which the gate refuses a container (`gate/src/plugin.c`). */
+const GATE_REFUSAL =
+  /waits for the agent of Runtime Enforcer, which is not answering on this node(?:; the gate opens at (\S{20}))?/;
+
+/**
+ * Reads the gate's refusal from a container's status or from an Event of the kubelet, and returns undefined for any
+ * other message. `opensAtMs` is undefined if the gate has no time limit, or is of release 0.10.0.
+ */
+export function parseGateRefusal(message: string): { readonly opensAtMs: number | undefined } | undefined {
+  const match = GATE_REFUSAL.exec(message);
+  if (match === null) return undefined;
+  const opensAtMs = Date.parse(match[1] ?? '');
+  return { opensAtMs: Number.isNaN(opensAtMs) ? undefined : opensAtMs };
+}
+
 /** The `fieldPath` of a container in an Event about its pod. */
 export function containerFieldPath(containerName: string): string {
   return `spec.containers{${containerName}}`;
