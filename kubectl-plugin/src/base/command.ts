@@ -8,9 +8,9 @@
 import { shellWord } from './shell-word.ts';
 
 /** `kubeconfig` stands for `kubectl config`, which lists or repairs the entries of a kubeconfig. */
-type Program = 'plugin' | 'kubectl' | 'kubeconfig' | 'helm' | 'grep';
+type Program = 'plugin' | 'kubectl' | 'kubeconfig' | 'helm' | 'npm' | 'grep';
 type Word = string | { readonly literal: string } | Command;
-type Value = string | readonly string[] | Command;
+type Value = string | readonly (string | number)[] | Command;
 
 /** The options that select the user's cluster, for each program. */
 export interface ClusterOptions {
@@ -19,6 +19,8 @@ export interface ClusterOptions {
   readonly config: readonly string[];
   readonly helm: readonly string[];
 }
+
+export const NO_OPTIONS: ClusterOptions = { kubectl: [], config: [], helm: [] };
 
 interface Form {
   /** Leaves out `kubectl runtime-enforcer`, for places with little room, such as the column NEXT STEP. */
@@ -60,7 +62,13 @@ export const plugin = createTag('plugin');
 export const kubectl = createTag('kubectl');
 export const kubectlConfig = createTag('kubeconfig');
 export const helm = createTag('helm');
+export const npm = createTag('npm');
 export const grep = createTag('grep');
+
+/** Returns `-n NAMESPACE`, or `-A` for all namespaces if there is no namespace. */
+export function toNamespaceWords(namespace: string | undefined): string[] {
+  return namespace === undefined ? ['-A'] : ['-n', namespace];
+}
 
 function createTag(program: Program) {
   return (literals: TemplateStringsArray, ...values: readonly Value[]): Command =>
@@ -77,7 +85,7 @@ function toWords(literals: readonly string[], values: readonly Value[]): Word[] 
     }
     const value = values[at] ?? [];
     if (typeof value === 'string') groups.at(-1)?.push(value);
-    else groups.push(...[value].flat().map((word) => [word]));
+    else groups.push(...[value].flat().map((word) => [typeof word === 'number' ? String(word) : word]));
   }
   // PowerShell would split a word that is only partly quoted, so the pieces are joined before the word is quoted.
   const textOf = (piece: Word) => (typeof piece === 'string' ? piece : 'literal' in piece && piece.literal);
@@ -98,6 +106,7 @@ export function formatCommand({ program, words, form }: Command, options: Cluste
       kubectl: [['kubectl'], options.kubectl],
       kubeconfig: [['kubectl'], [...options.config, 'config']],
       helm: [['helm'], options.helm],
+      npm: [['npm'], []],
       grep: [[isWindows ? 'Select-String' : 'grep'], []],
     } as const
   )[program];

@@ -1,5 +1,7 @@
 import { ApiError, ConnectionError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
+import { grep } from './command.ts';
+import { Screen } from './screen.ts';
 import { reportError } from './error-text.ts';
 import { PluginError, UsageError } from './plugin-error.ts';
 
@@ -72,9 +74,10 @@ describe('reportError', () => {
   });
 
   it('neither cuts nor wraps the commands of a remedy', () => {
-    const command = `grep ${'x '.repeat(5_000)}file`;
-    const { lines } = reportError(new PluginError('bad', 'Run:', { commands: [command] }));
-    expect(lines).toEqual(['error: bad', 'Run:', { verbatim: `  ${command}` }]);
+    const words = Array.from({ length: 5_000 }, () => 'x');
+    const { lines } = reportError(new PluginError('bad', { text: 'Run:', commands: [grep`${words} file`] }));
+    const laidOut = lines.flatMap((line) => new Screen({}).layOut(line, 80));
+    expect(laidOut).toEqual(['error: bad', 'Run:', `  grep ${'x '.repeat(5_000)}file`]);
   });
 
   it('escapes control characters and limits the length', () => {

@@ -1,13 +1,13 @@
 import type { ApiError } from '@runtime-enforcer/kube/api-error';
+import { kubectl, plugin } from './command.ts';
 import { EXIT_ERROR, EXIT_USAGE, type ExitCode } from './exit-code.ts';
 import { escapeLine, type Line, type Message, toCommandLine, toPlainText } from './line.ts';
 import { CommandLineError, PluginError, UsageError } from './plugin-error.ts';
 import { isProse, mapWords, type Prose, prose, splitLines } from './prose.ts';
-import { kubectlPrefix, pluginPrefix } from './programs.ts';
 
 /** The message and exit code with which the plugin reports an error. The message never contains a stack trace. */
 export interface ErrorReport {
-  /** The message as lines for a terminal. The `commands` of a PluginError come last, and are never wrapped or cut. */
+  /** The message as lines for a terminal. The `commands` of a remedy come last, and are never wrapped or cut. */
   readonly lines: readonly Line[];
   /** The same message as one plain string. */
   readonly text: string;
@@ -44,7 +44,7 @@ export function reportError(error: unknown): ErrorReport {
   const advice: Message | undefined = isProse(remedy) ? { text: remedy } : remedy;
   const sentences = toLines(advice ? prose`${label}${problem}\n${advice.text}` : prose`${label}${problem}`);
   const [summary = ''] = toLines(problem);
-  const commands = [...(advice?.commands ?? []), ...(error instanceof PluginError ? error.commands : [])];
+  const commands = advice?.commands ?? [];
   const lines = [...sentences, ...commands.map(toCommandLine)].map(escapeLine);
   return {
     lines,
@@ -78,27 +78,26 @@ function apiErrorText({ code, reason, serverMessage, message }: ApiError): Error
     return serverError(
       shown,
       serverMessage,
-      `The change was not made, because the controller must check it and did not answer. To find out why, run: ${pluginPrefix()} doctor\n` +
-        'If you need to stop denials now, "unprotect" with --for works without the controller.',
+      prose`The change was not made, because the controller must check it and did not answer. To find out why, run: ${plugin`doctor`}\nIf you need to stop denials now, "unprotect" with --for works without the controller.`,
     );
   }
   switch (code) {
     case 401:
       return withRemedy(
         'you must be logged in to the server (Unauthorized)',
-        `log in again, or check the user of the context: ${kubectlPrefix()} config view --minify`,
+        prose`log in again, or check the user of the context: ${kubectl`config view --minify`}`,
       );
     case 403:
       return serverError(
         'Forbidden',
         serverMessage,
-        `ask an administrator for ${describeMissingAccess(serverMessage)}; to see what you may do, run: ${kubectlPrefix()} auth can-i --list`,
+        prose`ask an administrator for ${describeMissingAccess(serverMessage)}; to see what you may do, run: ${kubectl`auth can-i --list`}`,
       );
     case 404:
       if (serverMessage.includes('"')) return serverError('NotFound', serverMessage);
       return withRemedy(
         `the server does not have this resource type (${message.split(':')[0] ?? ''})`,
-        `the Runtime Enforcer CRDs are not installed in this cluster; see: ${pluginPrefix()} doctor`,
+        prose`the Runtime Enforcer CRDs are not installed in this cluster; see: ${plugin`doctor`}`,
       );
     case 409:
       return serverError(
@@ -148,13 +147,13 @@ function connectionText(error: Error): ErrorText {
   if (codes.includes('TimeoutError')) {
     return withRemedy(
       'the request to the server timed out',
-      `check the server address (${kubectlPrefix()} cluster-info), or increase --request-timeout`,
+      prose`check the server address (${kubectl`cluster-info), or increase --request-timeout`}`,
     );
   }
   if (codes.includes('SyntaxError')) {
     return withRemedy(
       `the response is not JSON (${last})`,
-      `check that the address points to an API server, not a proxy or login page: ${kubectlPrefix()} cluster-info`,
+      prose`check that the address points to an API server, not a proxy or login page: ${kubectl`cluster-info`}`,
     );
   }
   if (codes.some((code) => CERTIFICATE.test(code)) || CERTIFICATE.test(last)) {
@@ -167,7 +166,7 @@ function connectionText(error: Error): ErrorText {
   const reason = last || (code ?? '');
   return withRemedy(
     `unable to connect to the server: ${reason}`,
-    `check that the address is right and the server is running: ${kubectlPrefix()} cluster-info`,
+    prose`check that the address is right and the server is running: ${kubectl`cluster-info`}`,
   );
 }
 

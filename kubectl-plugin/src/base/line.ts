@@ -23,16 +23,12 @@ export interface Message {
   readonly text: Prose;
   /** Each of these commands is printed below the text, on a line of its own, also in a pipe. */
   readonly commands?: readonly Command[] | undefined;
-  /** A command that follows the text. On a terminal, it is printed on a line of its own. */
-  readonly command?: string | undefined;
   /**
    * The text that the browser page shows instead of this line. Set it if the line tells the user to add an option,
    * which the page does not have. With an empty string, the page leaves the line out.
    */
-  readonly onPage?: string | undefined;
+  readonly onPage?: Prose | undefined;
 }
-
-export type Sentence = Message;
 
 /** Returns a command as an indented line of its own, to print below the sentence that introduces it. */
 export function toCommandLine(command: Prose): Verbatim {
@@ -57,9 +53,9 @@ export function toPlainText(line: Line): string {
       .join('');
   }
   if ('verbatim' in line) return toPlainText(line.verbatim);
-  const { label = '', text, command, commands = [] } = line;
+  const { label = '', text, commands = [] } = line;
   const below = commands.map((each) => `\n${' '.repeat(label.length)}  ${toPlainText(each)}`);
-  return `${label}${toPlainText(text)}${command === undefined ? '' : ` ${command}`}${below.join('')}`;
+  return `${label}${toPlainText(text)}${below.join('')}`;
 }
 
 export function escapeProse(text: Prose): Prose {
@@ -70,8 +66,7 @@ export function escapeProse(text: Prose): Prose {
 export function escapeLine(line: Line): Line {
   if (isProse(line)) return escapeProse(line);
   if ('verbatim' in line) return { verbatim: escapeProse(line.verbatim) };
-  const escaped = { ...line, text: escapeProse(line.text) };
-  return line.command === undefined ? escaped : { ...escaped, command: escapeUnprintable(line.command) };
+  return { ...line, text: escapeProse(line.text) };
 }
 
 /** Moves the line two columns to the right. */

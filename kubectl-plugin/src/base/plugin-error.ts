@@ -10,25 +10,12 @@ export class PluginError extends Error {
   readonly problem: Prose;
   /** What the user should do about the error. Not every error has such advice. */
   readonly remedy: Prose | Message | undefined;
-  /** Commands that are printed after the remedy, each on a line of its own and never wrapped. */
-  readonly commands: readonly string[];
-  /** The remedy that the browser page shows instead, because `remedy` names an option of the command line. */
-  readonly remedyOnPage: string | undefined;
 
-  constructor(
-    problem: Prose,
-    remedy?: Prose | Message,
-    options?: ErrorOptions & {
-      readonly commands?: readonly string[];
-      readonly remedyOnPage?: string | undefined;
-    },
-  ) {
+  constructor(problem: Prose, remedy?: Prose | Message, options?: ErrorOptions) {
     super(formatProse(problem), options);
     this.name = 'PluginError';
     this.problem = problem;
     this.remedy = remedy;
-    this.commands = options?.commands ?? [];
-    this.remedyOnPage = options?.remedyOnPage;
   }
 }
 

@@ -2,7 +2,7 @@
 // and ends, and never mistakes a tenant's text for one:
 //
 //   prose`To see the violations: ${plugin`violations -n ${namespace}`}`
-import { type ClusterOptions, Command, formatCommand } from './command.ts';
+import { type ClusterOptions, Command, formatCommand, NO_OPTIONS } from './command.ts';
 import { currentClusterOptions } from './programs.ts';
 
 /** A text for people, which may contain commands. */
@@ -37,12 +37,27 @@ export function joinProse(texts: readonly Prose[], separator: string): Prose {
   return parts.length > 1 ? new Phrase(parts) : (parts[0] ?? '');
 }
 
+/** Returns a sentence followed by the command that it introduces, if there is one. */
+export function withCommand(text: Prose, command: Command | undefined): Prose {
+  return command === undefined ? text : prose`${text} ${command}`;
+}
+
 export function isProse(value: unknown): value is Prose {
   return typeof value === 'string' || value instanceof Command || value instanceof Phrase;
 }
 
 export function partsOf(text: Prose): readonly Part[] {
   return text instanceof Phrase ? text.parts : [text];
+}
+
+/** Removes repeated texts. A `Set` would keep equal commands, because they are different objects. */
+export function distinct<Text extends Prose>(texts: readonly Text[]): Text[] {
+  return [...new Map(texts.map((text) => [toKey(text), text])).values()];
+}
+
+/** Returns a string that is equal for texts that are printed alike. */
+export function toKey(text: Prose): string {
+  return formatProse(text, NO_OPTIONS);
 }
 
 /** Changes the words of a text, and leaves its commands as they are. */

@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest';
+import { kubectl } from './command.ts';
+import { prose } from './prose.ts';
 import { Screen } from './screen.ts';
 
 const layOut = (...given: Parameters<Screen['layOut']>) => new Screen({}).layOut(...given);
@@ -19,9 +21,9 @@ it('gives a command a line of its own, also between two clauses', () => {
     `  kubectl get pods -l 'a; b' -n shop`,
     'or wait',
   ]);
-  expect(layOut({ text: '  To allow /a:', command: 'any long command' }, 14)).toEqual([
+  expect(layOut(prose`  To allow /a: ${kubectl`any long command`}`, 14)).toEqual([
     '  To allow /a:',
-    '    any long command',
+    '    kubectl any long command',
   ]);
 });
 

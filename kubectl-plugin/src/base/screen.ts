@@ -85,9 +85,8 @@ export class Screen {
   layOut(line: Line, width: number): string[] {
     if (isProse(line)) return splitLines(line).flatMap((each) => this.#layOutParts('', each, width));
     if ('verbatim' in line) return [toPlainText(line)];
-    const { label = '', text, command, commands = [] } = line;
+    const { label = '', text, commands = [] } = line;
     const lines = this.#layOutParts(label, text, width);
-    if (command !== undefined) lines.push(`${marginOf(label + indentOf(toPlainText(text)))}  ${command}`);
     return [...lines, ...commands.map((each) => `${marginOf(label)}  ${toPlainText(each)}`)];
   }
 

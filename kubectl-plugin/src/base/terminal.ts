@@ -7,8 +7,6 @@ import { Screen, type Widths } from './screen.ts';
 
 export interface Warning extends Pick<Message, 'commands' | 'onPage'> {
   readonly warning: Prose;
-  /** A suggested command to print after the warning. On a terminal, it gets a line of its own. */
-  readonly command?: string | undefined;
   /** Further lines to print below the warning. They must include their own indentation. */
   readonly details?: readonly Line[];
 }
@@ -113,9 +111,8 @@ export function writeNote(terminal: Pick<Terminal, 'note' | 'warn'>, note: Note)
   if (!isWarning(note)) terminal.note(note);
   else if (terminal.warn !== undefined) terminal.warn(note);
   else {
-    const { warning, command, commands, details = [] } = note;
-    for (const line of [{ text: prose`warning: ${warning}`, command, commands }, ...details])
-      terminal.note(line);
+    const { warning, commands, details = [] } = note;
+    for (const line of [{ text: prose`warning: ${warning}`, commands }, ...details]) terminal.note(line);
   }
 }
 

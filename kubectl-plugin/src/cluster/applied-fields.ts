@@ -10,8 +10,8 @@ import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { PLUGIN_MANAGER, TEMPORARY_EXCEPTIONS_MANAGER } from '@runtime-enforcer/api/resources/api-names';
 import { tryParseJson } from '@runtime-enforcer/api/schema/validators';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { type Command, plugin } from '../base/command.ts';
 import { recordOf, type Stored } from '../base/kube-types.ts';
-import { pluginPrefix } from '../base/programs.ts';
 
 const OWN_MANAGERS: readonly unknown[] = [PLUGIN_MANAGER, TEMPORARY_EXCEPTIONS_MANAGER];
 /** The field manager of the Terraform resource `kubernetes_manifest`. OpenTofu uses the same name. */
@@ -291,7 +291,7 @@ export function describeApplyLimit(object: Stored): string[] {
 }
 
 /** Returns the `policy handover` command line, which makes the tool that applies the policy the owner of its spec. */
-export function toHandoverCommand({ metadata: { name, namespace } }: KubeObject): string {
-  const operands = namespace === undefined ? `clusterworkloadpolicy/${name}` : `${name} -n ${namespace}`;
-  return `${pluginPrefix()} policy handover ${operands}`;
+export function toHandoverCommand({ metadata: { name, namespace } }: KubeObject): Command {
+  const operands = namespace === undefined ? `clusterworkloadpolicy/${name}` : [name, '-n', namespace];
+  return plugin`policy handover ${operands}`;
 }

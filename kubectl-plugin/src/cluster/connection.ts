@@ -8,9 +8,10 @@ import type { KubeConfig } from '@kubernetes/client-node';
 import { type ApiClient, createApiClient, type ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
+import { kubectl } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { parseDuration } from '../base/duration.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 import {
   type CredentialProgram,
   createCredentialProgram,
@@ -117,7 +118,7 @@ function checkOidcToken({ user }: Target): void {
   if (expirySeconds * 1_000 < clusterNowMs()) {
     throw new PluginError(
       'the token of auth-provider oidc has expired, and only kubectl can refresh it',
-      `run \`${kubectlPrefix()} version\`, and then this command again`,
+      prose`run \`${kubectl`version\`, and then this command again`}`,
     );
   }
 }

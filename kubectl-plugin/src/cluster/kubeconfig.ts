@@ -10,11 +10,12 @@ import { decodeText } from '@runtime-enforcer/api/schema/text-file';
 import { stringsOf } from '@runtime-enforcer/kube/kube-object';
 import { createTokenFileUser } from '@runtime-enforcer/kube/token-file';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import { kubectlConfig } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { quoteFile } from '../base/input-file.ts';
 import { listOf, recordOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 import { parseManifestText } from '../base/manifest-parser.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { kubectlConfigPrefix } from '../base/programs.ts';
 
 export interface Impersonation {
   readonly user: string;
@@ -99,7 +100,7 @@ function readFile(file: string, need: 'optional' | 'required'): Kubeconfig {
     return readText(text, file);
   } catch (cause) {
     const [reason = ''] = describeError(cause).split('\n');
-    const remedy = `check it with \`${kubectlConfigPrefix()} view\``;
+    const remedy = prose`check it with \`${kubectlConfig`view`}\``;
     throw new PluginError(`kubeconfig ${quoteFile(file)} is invalid: ${quote(reason)}`, remedy, { cause });
   }
 }

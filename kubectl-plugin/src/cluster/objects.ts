@@ -48,12 +48,13 @@ import {
   type ObjectReference,
   type Resource,
 } from '@runtime-enforcer/kube/resource-path';
+import { kubectl } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { labelsOf, type Node, type Pod, recordOf, type Stored } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { inNamespace, named } from '../output/named.ts';
 import { toHandoverCommand, withFieldsOfApplier } from './applied-fields.ts';
 import { toClusterPolicyOutline, toPolicyOutline } from '@runtime-enforcer/api/resources/policy-outline';
-import { kubectlPrefix } from '../base/programs.ts';
 
 /** An API resource, together with the TypeScript type `T` of its objects. */
 export interface TypedResource<T extends KubeObject = Stored> extends Resource {
@@ -139,9 +140,8 @@ export function notFound(
   { singular, plural }: NamedResource<KubeObject>,
   { namespace, name }: ObjectName,
 ): PluginError {
-  const [place, flag] = namespace === undefined ? ['', ''] : [inNamespace(namespace), ` -n ${namespace}`];
-  const remedy = `to list the ${plural}: ${kubectlPrefix()} get ${plural}${flag}`;
-  return new PluginError(`${singular} ${quote(name)} not found${place}`, remedy);
+  const remedy = prose`to list the ${plural}: ${kubectl`get ${plural} ${namespace === undefined ? [] : ['-n', namespace]}`}`;
+  return new PluginError(`${singular} ${quote(name)} not found${inNamespace(namespace)}`, remedy);
 }
 
 /** Lists the objects in a namespace, or in all namespaces if it is undefined, sorted by namespace and name. */
@@ -220,7 +220,7 @@ export function objectAt<T extends KubeObject = Stored>(
     await write((current) => withFieldsOfApplier(current, before)).catch((cause: unknown) => {
       throw new PluginError(
         `${resource.singular} ${quote(name)} was changed, but the plugin could not pass the changed fields to the field manager of the tool that applies the policy`,
-        `the next apply of that tool may report a conflict, or keep the change although the file lacks it. To pass the fields to the tool: ${toHandoverCommand(object)}`,
+        prose`the next apply of that tool may report a conflict, or keep the change although the file lacks it. To pass the fields to the tool: ${toHandoverCommand(object)}`,
         { cause },
       );
     });

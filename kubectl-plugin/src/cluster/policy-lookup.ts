@@ -2,6 +2,8 @@ import { API_VERSION, CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resourc
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { MAX_LABEL_CHARACTERS } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { prose } from '../base/prose.ts';
+import { plugin } from '../base/command.ts';
 import { uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { inNamespace, named, shortList } from '../output/named.ts';
@@ -42,7 +44,7 @@ export async function findPolicies(
   const namespaces = new Set(elsewhere.map(({ metadata }) => metadata.namespace ?? ''));
   throw new PluginError(
     `ClusterWorkloadPolicy ${quote(name)} does not apply in namespace ${quote(namespace)}`,
-    `choose one of its namespaces with -n: ${shortList([...namespaces], 'policy list -A')}`,
+    prose`choose one of its namespaces with -n: ${shortList([...namespaces], plugin`policy list -A`)}`,
   );
 }
 

@@ -4,12 +4,12 @@ import { DEFAULT_NAMESPACE } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import { kubectlConfig } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { quoteFile } from '../base/input-file.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
-import { shellWord } from '../output/shell-word.ts';
 import type { KubeFlags } from './kube-flags.ts';
 import type { Impersonation, Kubeconfig, KubeconfigCluster, KubeconfigUser } from './kubeconfig.ts';
-import { kubectlConfigPrefix } from '../base/programs.ts';
 
 /** Where requests are sent and as whom: the API server, the user and the namespace. */
 export interface Target {
@@ -37,7 +37,7 @@ export function resolveTarget(config: Kubeconfig, flags: KubeFlags): Target {
 }
 
 function missingEntry(kind: 'context' | 'cluster' | 'user', name: string): PluginError {
-  const remedy = `to list the ${kind}s: ${kubectlConfigPrefix()} get-${kind}s`;
+  const remedy = prose`to list the ${kind}s: ${kubectlConfig`get-${kind}s`}`;
   return new PluginError(`${kind} ${quote(name)} does not exist in the kubeconfig`, remedy);
 }
 
@@ -48,7 +48,7 @@ function clusterOf(config: Kubeconfig, flags: KubeFlags, context: Context | unde
   const server = flags.server ?? known?.server;
   if (server === undefined || server === '') {
     if (known === undefined) throw noServer(config, flags.context ?? config.currentContext);
-    const remedy = `to set the server: ${kubectlConfigPrefix()} set-cluster ${shellWord(known.name)} --server URL`;
+    const remedy = prose`to set the server: ${kubectlConfig`set-cluster ${known.name} --server URL`}`;
     throw new PluginError(`cluster ${quote(known.name)} of the kubeconfig has no server`, remedy);
   }
   const protocol = URL.canParse(server) ? new URL(server).protocol : '';
@@ -122,5 +122,5 @@ function noServer({ files }: Kubeconfig, currentContext: string | undefined): Pl
     currentContext === undefined
       ? `no cluster is selected: ${shown} has no current context`
       : `the current context ${quote(currentContext)} of ${shown} names no cluster`;
-  return new PluginError(message, `select a context with: ${kubectlConfigPrefix()} use-context NAME`);
+  return new PluginError(message, prose`select a context with: ${kubectlConfig`use-context NAME`}`);
 }

@@ -6,6 +6,7 @@ import {
   clusterWorkloadPolicyObject,
   parseClusterWorkloadPolicy,
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { withCommand } from '../base/prose.ts';
 import { toPlainText } from '../base/line.ts';
 import { toComparableText } from '../cluster/exported-policy.ts';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
@@ -142,7 +143,7 @@ export function warnOfSecondOwner(terminal: Terminal, policy: KubeObject): void 
   const held = findHeldFields(policy);
   if (held === undefined) return;
   const warning = escapeUnprintable(`${titleOfPolicy(policy)}: ${describeHeldFields(held)}. To repair that:`);
-  writeNote(terminal, { warning, command: toHandoverCommand(policy) });
+  writeNote(terminal, { warning: withCommand(warning, toHandoverCommand(policy)) });
 }
 
 /** Validates all policies, and throws one PluginError that lists every error found. */

@@ -2,15 +2,15 @@ import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-obje
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isAlreadyExists } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { recordOf } from '../base/kube-types.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { objectAt, POLICIES, typeName } from '../cluster/objects.ts';
 import { namespaceOf, policiesFromFile } from '../cluster/policy-file.ts';
 import { policyFromPresets } from '../drafts/presets.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { shellWord } from '../output/shell-word.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
-import { pluginPrefix } from '../base/programs.ts';
 
 /**
  * Implements `policy create`, which creates policies from a file or from presets. All policies of a file are validated
@@ -42,7 +42,7 @@ export const createPolicies = createWriteCommand(
       const remedy =
         file === undefined
           ? 'choose another name with --name'
-          : `see what would change: ${pluginPrefix()} policy diff ${name} -f ${shellWord(file)} -n ${namespace}`;
+          : prose`see what would change: ${plugin`policy diff ${name} -f ${file} -n ${namespace}`}`;
       const write = async () =>
         await create(object).catch((cause: unknown) => {
           throw isAlreadyExists(cause)

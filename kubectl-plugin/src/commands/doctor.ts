@@ -1,6 +1,9 @@
 import { findPlatformExclusion } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { kubectl } from '../base/command.ts';
+import type { Prose } from '../base/prose.ts';
+import { escapeLine } from '../base/line.ts';
 import { printLine } from '../base/terminal.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { labelsOf } from '../base/kube-types.ts';
@@ -18,7 +21,6 @@ import { rebootLines, startupLines } from '../doctor/startup-checks.ts';
 import { checkUncheckedContainers } from '../doctor/unchecked-containers.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 
 const DEFAULT_IMAGE = `localhost/runtime-enforcer/agent:${PRODUCT_VERSION}`;
 const LINUX_NODES = 'kubernetes.io/os=linux';
@@ -27,7 +29,7 @@ const AGENT_CHECKS = new Set(['agents', 'agent-metrics']);
 interface Report {
   readonly findings: readonly Finding[];
   /** Further lines to print below the findings. Output as JSON or YAML leaves them out. */
-  readonly lines: readonly string[];
+  readonly lines: readonly Prose[];
 }
 
 /** Implements `doctor`, which prints findings with their repair commands. An error or warning causes exit code 3. */
@@ -51,7 +53,7 @@ export const doctor: RunCommand = async (context, _operands, options) => {
     printLine(terminal, { label, text: escapeUnprintable(`${subject}: ${message}`) });
     if (repair !== undefined) terminal.write(`        ${escapeUnprintable(repair)}\n`);
   }
-  for (const line of report.lines) printLine(terminal, escapeUnprintable(line));
+  for (const line of report.lines) printLine(terminal, escapeLine(line));
   terminal.write(wrong === 0 ? `${green('No problems found.')}\n` : `${counted(wrong, 'problem')} found.\n`);
   return exitCode;
 };
@@ -100,10 +102,7 @@ const examineNodes: Examine = async ({ connect, flags, interruption }, options) 
   const nodes = listed.filter((node) => findPlatformExclusion(labelsOf(node)) === undefined);
   if (nodes.length === 0) {
     const others = listed.length === 0 ? '' : ', except nodes of Fargate or of a virtual kubelet';
-    throw new PluginError(
-      `no node matches ${selector}${others}`,
-      `${kubectlPrefix()} get nodes --show-labels`,
-    );
+    throw new PluginError(`no node matches ${selector}${others}`, kubectl`get nodes --show-labels`);
   }
   // The pods that check the nodes get the agent's capabilities and the node's PID namespace, so their image is never
   // copied from an agent pod in the cluster. Otherwise a tenant could label a pod as an agent, and have its image run

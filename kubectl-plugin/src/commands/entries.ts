@@ -1,9 +1,10 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
+import { plugin } from '../base/command.ts';
 import type { NarrowScope } from '../evidence/narrow-scope.ts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
-import { UsageError } from '../base/plugin-error.ts';
+import { CommandLineError, UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { policyStatusOf } from '../cluster/objects.ts';
 import { findPolicies, inNamespaceOf } from '../cluster/policy-lookup.ts';
@@ -18,7 +19,6 @@ import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
 import { parseEnd, toTimestamp } from '../base/duration.ts';
 import { resolveWorkloadOption } from '../model/workload-names.ts';
-import { pluginPrefix } from '../base/programs.ts';
 
 /**
  * The boolean options that cannot be used when `policy allow --from-violations` acts on a whole namespace or cluster.
@@ -207,9 +207,9 @@ function readEntries(
   if (options.texts('id').length > 0) throw new UsageError('--id requires --from-violations');
   if (options.flag('allow-drift')) throw new UsageError('--allow-drift requires --from-violations');
   if (container === undefined || (texts.length === 0 && !hostFiles)) {
-    throw new UsageError(
+    throw new CommandLineError(
       `policy ${verb} needs a policy, a container and at least one executable`,
-      `${pluginPrefix()} policy ${verb} POLICY CONTAINER EXECUTABLE...`,
+      plugin`policy ${verb} POLICY CONTAINER EXECUTABLE...`,
     );
   }
   const listed = options.flag('library')

@@ -5,6 +5,8 @@ import {
   isProductPod,
   isTrial,
 } from '@runtime-enforcer/api/policy/applied-policies';
+import { type Command, plugin } from '../base/command.ts';
+import { prose, type Prose } from '../base/prose.ts';
 import { findDebugAccess } from '../explain/debug-container.ts';
 import { readLatestInitStart } from '@runtime-enforcer/api/policy/init-runs';
 import { describeLink, recordsOf } from '../evidence/links.ts';
@@ -68,7 +70,6 @@ import { printLine, type Terminal } from '../base/terminal.ts';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
 import type { Advice } from '../advice/adviser.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
-import { pluginPrefix } from '../base/programs.ts';
 import { adviseOnReleases, withoutRecording } from '../views/advice/release-steps.ts';
 
 /**
@@ -112,7 +113,7 @@ interface Explanation {
   readonly pods: NamespacePods;
   /** For each policy that does not allow the exec, the changes to that policy that would allow the exec. */
   readonly nextSteps: readonly Advice[];
-  readonly allowCommands: readonly string[];
+  readonly allowCommands: readonly Command[];
   /**
    * The policy changes that would allow the recorded violations in `evidence`. They can differ from `nextSteps`, which
    * concerns only the one exec that the user asked about.
@@ -335,11 +336,11 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   yield* formatParagraphs(suspicion === undefined ? need : [{ text: caution }, ...need]);
 }
 
-function* adviceOnProblem(verdict: ExecDecision, nodeName: string): Generator<string> {
+function* adviceOnProblem(verdict: ExecDecision, nodeName: string): Generator<Prose> {
   if (verdict.basis.enforcementProblem?.kind.startsWith('override') === true)
     yield `An override on the node has replaced the mode of the policy. To end the override, run "agent override --mode clear" in the agent's pod on node ${nodeName}.`;
   if (verdict.answer === 'notConfirmed' && !isNodeExcluded(verdict))
-    yield `To see why the node has not confirmed the rules: ${pluginPrefix()} doctor`;
+    yield prose`To see why the node has not confirmed the rules: ${plugin`doctor`}`;
 }
 
 function* remarksOn({ basis, sameName, resolvedPath }: ExecDecision, path: string): Generator<string> {

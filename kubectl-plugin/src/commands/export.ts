@@ -1,4 +1,7 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
+import { escapeLine } from '../base/line.ts';
+import { plugin } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { describeListedCredentials } from '../rules/listed-credentials.ts';
 import { promote, shortName } from '@runtime-enforcer/api/learning/promotion';
 import { POLICY_NAME_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
@@ -14,7 +17,6 @@ import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { quoteFile } from '../base/input-file.ts';
 import { PluginError, UsageError, validValue } from '../base/plugin-error.ts';
-import { pluginPrefix } from '../base/programs.ts';
 import { type Note, type Terminal, writeNote } from '../base/terminal.ts';
 import { describeApplyLimit } from '../cluster/applied-fields.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
@@ -241,8 +243,8 @@ function warnOfGaps(terminal: Terminal, proposal: KubeObject, gaps: readonly str
   if (gaps.length === 0) return;
   const { name, namespace = '' } = proposal.metadata;
   terminal.note(
-    escapeUnprintable(
-      `warning: ${PROPOSALS.kind} ${objectKey(proposal)}: learning is incomplete: ${gaps.join(', ')}. In protect mode, the exported policy may deny programs that the workload needs. To see what to do: ${pluginPrefix()} proposal review ${name} -n ${namespace}`,
+    escapeLine(
+      prose`warning: ${PROPOSALS.kind} ${objectKey(proposal)}: learning is incomplete: ${gaps.join(', ')}. In protect mode, the exported policy may deny programs that the workload needs. To see what to do: ${plugin`proposal review ${name} -n ${namespace}`}`,
     ),
   );
 }

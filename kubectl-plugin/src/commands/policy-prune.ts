@@ -4,6 +4,8 @@ import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { plugin } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { parseIgnored } from '../base/executable-argument.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { objectAt, POLICIES, policyOf } from '../cluster/objects.ts';
@@ -17,7 +19,6 @@ import { parseImageOptions } from '../image/image-options.ts';
 import { type ImageReader, withImageReader } from '../image/image-reader.ts';
 import { counted } from '../output/named.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
-import { pluginPrefix } from '../base/programs.ts';
 import { reporting, saying } from '../plans/plan.ts';
 import { editPolicy, type RuleChange, toRemoval } from '../rules/rule-edits.ts';
 import { findPolicyName } from '../cluster/policy-lookup.ts';
@@ -42,7 +43,7 @@ export const prunePolicy = createWriteCommand(
     if (manager !== undefined)
       throw new PluginError(
         `ClusterWorkloadPolicy ${quote(manager)} cannot be pruned, because this command does not change cluster policies`,
-        `to withdraw one of its exceptions, use "policy allow" with --for 0. To list the exceptions: ${pluginPrefix()} policy exceptions -A`,
+        prose`to withdraw one of its exceptions, use "policy allow" with --for 0. To list the exceptions: ${plugin`policy exceptions -A`}`,
       );
     const history = await listRolloutHistory(connection, policy);
     let summary = '';

@@ -2,9 +2,11 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isSameWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { plugin, toNamespaceWords } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { requireUnit } from '../base/duration.ts';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
-import { PluginError, UsageError } from '../base/plugin-error.ts';
+import { CommandLineError, PluginError, UsageError } from '../base/plugin-error.ts';
 import {
   modeOf,
   relaxedModeOf,
@@ -15,10 +17,8 @@ import { findExemptNamespaces } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { selectorOf } from '../cluster/resource-names.ts';
 import { isPodType, splitTypeAndName, splitWorkload } from '../cluster/workloads.ts';
-import { shellWord } from '../output/shell-word.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
-import { pluginPrefix } from '../base/programs.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protect/protection-writes.ts';
 import { type CheckedWorkload, previewFirstStarts, previewRestarts } from '../plans/protect/unseen-starts.ts';
 import { rulesSinceOf } from '../forecast/workload-readiness.ts';
@@ -73,7 +73,9 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
     namesMonitor: options.text('mode') === 'monitor',
     restricts,
     ignoresGaps: options.flag('ignore-gaps'),
-    spared: where === '-A' ? ['kube-system', ...(await findExemptNamespaces(connection.client)).byAny] : [],
+    spared: where.includes('-A')
+      ? ['kube-system', ...(await findExemptNamespaces(connection.client)).byAny]
+      : [],
   };
   const decide = (workload: WorkloadDetails) => findRequestedStep(workload, request);
   const restrictsDenying = restricts && mode === 'monitor' && workloads.some(isDenying);
@@ -83,9 +85,9 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
 
   const notes = [...(plan.notes ?? []), ...(await previewStarts(connection, plan))];
   if (plan.leftOut.some(({ step }) => step.hasGaps === true)) {
-    const command = [pluginPrefix(), 'protect', scope, ...toFlags(request), '--ignore-gaps'].join(' ');
+    const command = plugin`protect ${scope} ${toFlags(request)} --ignore-gaps`;
     notes.push(
-      `Where learning is incomplete, the policy may lack programs that the workload needs. To monitor those workloads anyway: ${command}`,
+      prose`Where learning is incomplete, the policy may lack programs that the workload needs. To monitor those workloads anyway: ${command}`,
     );
   }
   if (plan.steps === undefined) return { ...plan, notes, exitCode };
@@ -163,15 +165,15 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
   requireUnit(options.text('for'), '--for');
   const opening = readMonitorRequest(options);
   if (opening && operands.length === 0)
-    throw new UsageError(
+    throw new CommandLineError(
       '--for needs the names of workloads',
-      `name the workloads, or switch a whole namespace to monitor mode: ${pluginPrefix()} unprotect namespace NAMESPACE --for TIME --reason TEXT`,
+      prose`name the workloads, or switch a whole namespace to monitor mode: ${plugin`unprotect namespace NAMESPACE --for TIME --reason TEXT`}`,
     );
   const pod = operands.find((each) => isPodType(splitTypeAndName(each).type));
   if (!opening && pod !== undefined)
-    throw new UsageError(
+    throw new CommandLineError(
       'the policy of an existing pod cannot be changed',
-      `to switch the pod to monitor mode for a limited time: ${pluginPrefix()} unprotect ${shellWord(pod)} -n ${(await context.connect()).namespace} --for 1h --reason TEXT`,
+      prose`to switch the pod to monitor mode for a limited time: ${plugin`unprotect ${pod} -n ${(await context.connect()).namespace} --for 1h --reason TEXT`}`,
     );
   const { connection, workloads, found, parallel, scope } = await select(context, operands, options);
   if (opening) {
@@ -189,8 +191,8 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
   const decide = (workload: WorkloadDetails) => findStepBack(workload, mode);
   const plan = planWorkloads(connection, workloads, { decide, parallel, result });
   const again = mode
-    ? `To deny again: ${pluginPrefix()} protect ${scope} --mode protect`
-    : `The policies are kept. To bind the workloads to them again: ${pluginPrefix()} protect ${scope}`;
+    ? prose`To deny again: ${plugin`protect ${scope} --mode protect`}`
+    : prose`The policies are kept. To bind the workloads to them again: ${plugin`protect ${scope}`}`;
   const next = plan.steps === undefined ? [] : [again];
   const exitCode = exitCodeOf(plan, operands);
   if (!mode)
@@ -221,9 +223,9 @@ interface Selection {
   /** The number of workloads to roll out at the same time. It is undefined with `--no-wait`. */
   readonly parallel: number | undefined;
   /** The arguments that select the same workloads in a suggested command, such as `deploy/web -n shop`. */
-  readonly scope: string;
+  readonly scope: readonly string[];
   /** The namespace option for a suggested command: either `-A` or `-n NAMESPACE`. */
-  readonly where: string;
+  readonly where: readonly string[];
 }
 
 async function select(
@@ -260,7 +262,7 @@ async function select(
     found.length > 0
       ? found.map(({ workload }) => workload)
       : all.filter((each) => isSelected(each, selector));
-  const where = isEverywhere ? '-A' : `-n ${namespace}`;
+  const where = toNamespaceWords(isEverywhere ? undefined : namespace);
   const words = operands.length > 0 ? [...operands] : ['workloads'];
   if (selector !== undefined) words.push('-l', options.text('selector') ?? '');
   return {
@@ -268,7 +270,7 @@ async function select(
     workloads,
     found,
     parallel,
-    scope: `${words.map(shellWord).join(' ')} ${where}`,
+    scope: [...words, ...where],
     where,
   };
 }
@@ -310,6 +312,6 @@ async function findOpened(
   }
   throw new PluginError(
     `${operandOf(named)} is part of ${operandOf(podWorkload)}, and only the whole workload can be switched to monitor mode`,
-    `${pluginPrefix()} ${words.map(shellWord).join(' ')}`,
+    plugin`${words}`,
   );
 }

@@ -94,7 +94,7 @@ export const unprotectNamespaces: RunCommand = async (context, operands, options
         connection,
         await withMissingCopies(connection, places),
         opening,
-        `namespace ${names.join(' ')}`,
+        ['namespace', ...names],
       );
       return await withoutFutileWaits(connection.client, plan);
     })(context, operands, options);

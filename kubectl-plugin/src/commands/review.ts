@@ -1,4 +1,6 @@
 import { learningCoverage, type ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
+import { plugin } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { reviewPatterns } from '../review/pattern-review.ts';
 import {
   type Concern,
@@ -35,10 +37,7 @@ import {
   planAmendments,
 } from '../views/proposals/proposal-findings.ts';
 import type { PodSpec } from '../base/kube-types.ts';
-import { escapeLine } from '../base/line.ts';
-import { shellWord } from '../output/shell-word.ts';
 import type { Terminal } from '../base/terminal.ts';
-import { pluginPrefix } from '../base/programs.ts';
 
 /** A proposal, and everything that its review has found. */
 interface Review extends ProposalReview {
@@ -96,8 +95,8 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
   if (wide) for (const note of details) terminal.note(note);
   for (const note of findingNotes(found, { hasDraft: options.flag('add-draft') })) terminal.note(note);
   if (unused.length > 0) {
-    const command = `${pluginPrefix()} proposal prune ${name} -n ${namespace} --unused-for ${unusedFor ?? ''}`;
-    terminal.note(`To remove ${counted(unused.length, 'unused path')}: ${command}`);
+    const command = plugin`proposal prune ${name} -n ${namespace} --unused-for ${unusedFor ?? ''}`;
+    terminal.note(prose`To remove ${counted(unused.length, 'unused path')}: ${command}`);
   }
   if (warnings > 0)
     terminal.note(
@@ -108,21 +107,18 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
       'Add -o wide to see why a path is marked, which program starts which, and what --restrict and --patterns would change.',
     );
   for (const [container, personal] of findSessionPaths(proposal, podSpec)) {
-    const command = `${pluginPrefix()} proposal deny ${[name, container, ...personal].map(shellWord).join(' ')} -n ${namespace}`;
+    const command = plugin`proposal deny ${name} ${container} ${personal} -n ${namespace}`;
     terminal.note(
-      escapeLine({
-        text: 'Some programs were run only through kubectl exec. To remove them before you promote the proposal:',
-        command,
-      }),
+      prose`Some programs were run only through kubectl exec. To remove them before you promote the proposal: ${command}`,
     );
   }
   if (tool === undefined)
     terminal.note(
-      `To turn the proposal into a policy: ${pluginPrefix()} promote ${name} --deny-drift -n ${namespace}`,
+      prose`To turn the proposal into a policy: ${plugin`promote ${name} --deny-drift -n ${namespace}`}`,
     );
   else
     terminal.note(
-      `To print the proposal as a policy that you can commit to git: ${pluginPrefix()} ${toExportCommand(name, namespace).join(' ')}`,
+      prose`To print the proposal as a policy that you can commit to git: ${plugin`${toExportCommand(name, namespace)}`}`,
     );
   return exitCode;
 };

@@ -5,6 +5,8 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
+import { plugin, toNamespaceWords } from '../base/command.ts';
+import { prose, type Prose } from '../base/prose.ts';
 import type { Line } from '../base/line.ts';
 import { printLine } from '../base/terminal.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
@@ -21,7 +23,6 @@ import type { Column } from '../output/table.ts';
 import { STATE_NAMES } from '../model/workload-row.ts';
 import { type PodAndState, assessPods, policyNamesOf } from '../model/pod-protection.ts';
 import { fetchProtectionFacts } from '../model/protection-facts.ts';
-import { pluginPrefix } from '../base/programs.ts';
 
 const POD_STATES = [
   'protected',
@@ -58,7 +59,7 @@ export const status: RunCommand = async (context, _operands, options) => {
   if (isDataFormat(format)) printData(terminal, format, summary);
   else {
     for (const line of describeSummary(summary)) printLine(terminal, line);
-    const next = nextStep(summary, namespace === undefined ? '-A' : `-n ${namespace}`);
+    const next = nextStep(summary, toNamespaceWords(namespace));
     if (next !== undefined) terminal.note(next);
   }
   return facts.unreadable > 0 ? EXIT_ERROR : EXIT_OK;
@@ -179,12 +180,12 @@ function describeSummary(summary: Summary): Line[] {
   return lines.map(([name, text]) => ({ label: `${name}:`.padEnd(12), text: escapeUnprintable(text) }));
 }
 
-function nextStep({ pods, policies, violations }: Summary, scope: string): string | undefined {
+function nextStep({ pods, policies, violations }: Summary, scope: readonly string[]): Prose | undefined {
   if (pods.notEnforceable + pods.unknown + policies.failed + policies.notConfirmed > 0)
-    return `To see what is wrong: ${pluginPrefix()} doctor`;
-  if (violations.active > 0) return `To see the violations: ${pluginPrefix()} violations ${scope}`;
+    return prose`To see what is wrong: ${plugin`doctor`}`;
+  if (violations.active > 0) return prose`To see the violations: ${plugin`violations ${scope}`}`;
   if (pods.withoutPolicy + pods.monitored === 0) return undefined;
-  return `To see the next step for each workload: ${pluginPrefix()} workloads ${scope}`;
+  return prose`To see the next step for each workload: ${plugin`workloads ${scope}`}`;
 }
 
 function podColumns({ terminal }: CommandContext): readonly Column<PodAndState>[] {

@@ -7,11 +7,11 @@ import {
   parseNodeRuntime,
 } from '@runtime-enforcer/api/platform/container-runtime';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
+import { type Command, grep, kubectl } from '../base/command.ts';
 import { agentStandings } from '../cluster/agent-standings.ts';
 import { isAwaitingKubelet, isReady, isTerminating, nodeOf } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
 import { counted, shortList } from '../output/named.ts';
-import { filterLines } from '../output/shell-word.ts';
 import {
   aboutNode,
   type Cause,
@@ -32,7 +32,6 @@ import { checkNodePressure, isRejectedForPressure } from './node-pressure.ts';
 import { checkRefusedAgents, missingDriverCause } from './platform-checks.ts';
 import { hasWorkingAgent, isInRollout, isJoining, isLeaving, servedNodes, standingsOf } from './progress.ts';
 import { findReportedPod } from './reported-pods.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 
 const AGENT_ERROR = { check: 'agents', severity: 'error' } as const;
 /** The states of the gate that do not end by themselves while an agent works, and that no user has asked for. */
@@ -151,7 +150,7 @@ function reportUnreachableNodes(names: readonly string[]): Finding[] {
       severity: 'error',
       subject,
       message,
-      repair: `${kubectlPrefix()} describe node ${first}`,
+      repair: kubectl`describe node ${first}`,
     },
   ];
 }
@@ -178,7 +177,7 @@ function whyNotReady(agent: Pod, samples: readonly Sample[], facts: ClusterFacts
   if (role === 'released') {
     const message =
       'No policy is enforced on the node, because somebody ran "agent release" there. To enforce the policies again:';
-    return { message, repair: `${execIn(agent)} resume` };
+    return { message, repair: execIn(agent).with('resume') };
   }
   if (role === 'standby')
     return oversizedPods(
@@ -198,7 +197,7 @@ function enforcementFailures(agent: Pod, samples: readonly Sample[], facts: Clus
   const { name, namespace = '' } = agent.metadata;
   const causes: Cause[] = [];
   if (valueOf(samples, 'attached') === 0) {
-    const repair = `${kubectlPrefix()} delete pod -n ${namespace} ${name}`;
+    const repair = kubectl`delete pod -n ${namespace} ${name}`;
     causes.push({
       message:
         "The agent's eBPF program was detached from the kernel, so no policy is enforced on the node. To attach the program again, replace the agent's pod:",
@@ -208,12 +207,14 @@ function enforcementFailures(agent: Pod, samples: readonly Sample[], facts: Clus
   if (valueOf(samples, 'program_called') === 0) {
     const message =
       "The kernel does not call the agent's eBPF program, so no policy is enforced on the node. Set the sysctl kernel.ftrace_enabled=1 on the node, and then check the agent:";
-    causes.push({ message, repair: `${execIn(agent)} status` });
+    causes.push({ message, repair: execIn(agent).with('status') });
   }
   if (valueOf(samples, 'nri_connected') === 0) {
     const message = `The agent is not connected to the container runtime, so new containers have to wait, or run unchecked until the agent finds them.${nriAdvice(facts.nodes, agent)} To check the node:`;
     const consequence = 'each new container on the node runs unchecked for about a second';
-    causes.push(oversizedPods(samples, facts, consequence) ?? { message, repair: `${execIn(agent)} check` });
+    causes.push(
+      oversizedPods(samples, facts, consequence) ?? { message, repair: execIn(agent).with('check') },
+    );
   }
   return causes;
 }
@@ -242,7 +243,7 @@ function oversizedPods(
       'The container runtime cannot send its list of containers to the agent, because the environment variables of ' +
       `${counted(count, 'pod')} are too large (${[...names, ...rest].join(', ')}). ` +
       `Until you make these variables smaller, ${consequence}.`,
-    repair: first && `${kubectlPrefix()} describe pod ${first.name} -n ${first.namespace}`,
+    repair: first && kubectl`describe pod ${first.name} -n ${first.namespace}`,
   };
 }
 
@@ -264,8 +265,8 @@ function valueOf(samples: readonly Sample[], name: string): number | undefined {
   return samples.find((sample) => sample.name === name)?.value;
 }
 
-function execIn({ metadata }: Pod): string {
-  return `${kubectlPrefix()} exec -n ${metadata.namespace ?? ''} ${metadata.name} -- agent`;
+function execIn({ metadata }: Pod): Command {
+  return kubectl`exec -n ${metadata.namespace ?? ''} ${metadata.name} -- agent`;
 }
 
 /** Reports the problems that the metrics of ready agents show, such as a detached eBPF program. */
@@ -281,7 +282,7 @@ export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
   const [first] = scraped;
   if (first !== undefined && !first.samples.ok && scraped.every(({ samples }) => !samples.ok)) {
     const message = `The plugin cannot read the metrics of any agent, so it cannot verify that policies are enforced (${first.samples.why}). To check that you may read the metrics:`;
-    const repair = `${kubectlPrefix()} auth can-i get pods --subresource=proxy -n ${first.agent.metadata.namespace ?? ''}`;
+    const repair = kubectl`auth can-i get pods --subresource=proxy -n ${first.agent.metadata.namespace ?? ''}`;
     return [{ check, severity: 'warning', subject: counted(scraped.length, 'agent'), message, repair }];
   }
   return scraped.flatMap(({ agent, samples }): readonly Finding[] => {
@@ -300,7 +301,7 @@ export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
     const expiry = certificateProblem(samples.value, facts.nowMs);
     // `describe pod` is suggested for certificate problems, because the pod's volumes show where the certificate comes
     // from, and its Events show why it is missing.
-    const repair = `${kubectlPrefix()} describe pod -n ${agent.metadata.namespace ?? ''} ${agent.metadata.name}`;
+    const repair = kubectl`describe pod -n ${agent.metadata.namespace ?? ''} ${agent.metadata.name}`;
     const findings = failures.map((cause): Finding => ({ check, severity: 'error', subject, ...cause }));
     if (expiry !== undefined) findings.push({ check: 'certificates', subject, ...expiry, repair });
     for (const cause of warnings) findings.push({ check, severity: 'warning', subject, ...cause });
@@ -310,7 +311,7 @@ export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
 
 function enforcementWarnings(agent: Pod, samples: readonly Sample[]): readonly Cause[] {
   const causes: Cause[] = [];
-  const warn = (message: string, repair = `${execIn(agent)} check`) => causes.push({ message, repair });
+  const warn = (message: string, repair = execIn(agent).with('check')) => causes.push({ message, repair });
   if (valueOf(samples, 'degraded') === 1) {
     const info = samples.find(({ name }) => name === 'attachment_info')?.labels;
     const how = info === undefined ? '' : ` (${info.get('kind') ?? ''} on ${info.get('kernel') ?? ''})`;
@@ -328,27 +329,27 @@ function enforcementWarnings(agent: Pod, samples: readonly Sample[]): readonly C
   const unchecked = valueOf(samples, 'containers_unchecked_total') ?? 0;
   if (unchecked > 0) {
     const message = `The container runtime started ${counted(unchecked, 'container')} that the agent had refused. No policy is enforced in such a container. To find the pods:`;
-    warn(message, `${kubectlPrefix()} get events -A --field-selector reason=ContainerUnchecked`);
+    warn(message, kubectl`get events -A --field-selector reason=ContainerUnchecked`);
   }
   const gate = samples.find(({ name }) => name === 'gate_state_info')?.labels.get('state') ?? '';
   const gateFault = GATE_FAULTS.get(gate);
   if (gateFault !== undefined && valueOf(samples, 'nri_connected') === 1)
     warn(
       `Protected containers would not wait for the agent if it failed now, because ${gateFault}. To read the gate's log:`,
-      `${kubectlPrefix()} logs ${targetOf(agent)} -c gate`,
+      kubectl`logs ${targetOf(agent)} -c gate`,
     );
   if (valueOf(samples, 'export_misconfigured') === 1) {
     const { namespace = '', name } = agent.metadata;
     warn(
       "A setting or certificate of the OTLP export is invalid, so violations may not reach the collector. The agent's log says what to correct:",
-      filterLines(`${kubectlPrefix()} logs -n ${namespace} ${name}`, 'invalid'),
+      kubectl`logs -n ${namespace} ${name} | ${grep`invalid`}`,
     );
   }
   const override = overrideIn(samples);
   if (override !== undefined)
     warn(
       `Somebody ran "agent override", which sets all policies on the node to ${override}, so nothing is denied there. To end the override:`,
-      `${execIn(agent)} override --mode clear`,
+      execIn(agent).with('override', '--mode', 'clear'),
     );
   return causes;
 }

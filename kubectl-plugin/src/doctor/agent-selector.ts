@@ -8,9 +8,8 @@ import {
   parseAgentPlacement,
 } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
+import { kubectl } from '../base/command.ts';
 import { labelsOf, type Node, textsOf, type Workload } from '../base/kube-types.ts';
-import { kubectlPrefix } from '../base/programs.ts';
-import { shellWord } from '../output/shell-word.ts';
 import { withChartRepair } from './chart-repair.ts';
 import { readPlacement } from './excluded-nodes.ts';
 import {
@@ -92,7 +91,7 @@ function findAffinityFault(
     // Without a controller, the chart's affinity is not known. Only the DaemonSet's history can then restore it.
     return {
       message: `${noMatch} ${CONSEQUENCE} If the latest change of the DaemonSet set this affinity, undo that change:`,
-      repair: `${kubectlPrefix()} rollout undo daemonset ${targetOf(daemonSet)}`,
+      repair: kubectl`rollout undo daemonset ${targetOf(daemonSet)}`,
     };
   }
   const leftOut = nodes.filter((node) => selects(ofChart, node) && !selects(affinity, node));
@@ -141,7 +140,7 @@ function withPatch(daemonSet: Workload, problem: string, spec: object): Cause {
   const patch = JSON.stringify({ spec: { template: { spec } } });
   return {
     message: `${problem} ${CONSEQUENCE} To bring the agents back:`,
-    repair: `${kubectlPrefix()} patch daemonset ${targetOf(daemonSet)} --type merge -p ${shellWord(patch)}`,
+    repair: kubectl`patch daemonset ${targetOf(daemonSet)} --type merge -p ${patch}`,
   };
 }
 

@@ -1,13 +1,14 @@
 // This file builds the repair commands of `doctor` that apply the Helm chart again. If our chart was installed as part
 // of a parent chart, a `helm upgrade` with our chart alone would delete the parent's other objects. So that command is
 // suggested only if the release was installed from our chart itself, and no other tool controls the release.
+import { isDeepStrictEqual } from 'node:util';
 import { ROOT_CHART_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
+import { type Prose, prose } from '../base/prose.ts';
+import { type Command, helm, kubectl } from '../base/command.ts';
 import { type Stored, textsOf } from '../base/kube-types.ts';
 import { PRODUCT_SELECTOR } from '../cluster/components.ts';
 import { findTool } from '../cluster/git-managers.ts';
-import { shellWord } from '../output/shell-word.ts';
 import { type Cause, type ClusterFacts, itemsOf } from './facts.ts';
-import { helmPrefix, kubectlPrefix } from '../base/programs.ts';
 
 /** The annotations in which Helm records the release that an object belongs to. */
 const RELEASE_NAME = 'meta.helm.sh/release-name';
@@ -27,20 +28,20 @@ interface ChartValues {
  */
 export function withChartRepair(
   facts: ClusterFacts,
-  problem: string,
+  problem: Prose,
   values?: ChartValues,
-): Cause & { repair: string } {
+): Cause & { repair: Command } {
   const upgrade = findUpgradeCommand(facts);
   if (upgrade !== undefined) {
-    const options = values && ` --reset-then-reuse-values ${values.option} ${shellWord(values.text)}`;
-    return { message: `${problem} To repair this:`, repair: `${upgrade}${options ?? ''}` };
+    const options = values ? ['--reset-then-reuse-values', values.option, values.text] : [];
+    return { message: prose`${problem} To repair this:`, repair: upgrade.with(...options) };
   }
   let remedy = 'Apply the chart again';
   if (values !== undefined)
     remedy = `Set the chart's values ${values.option === '-f' ? 'from ' : ''}${values.text}`;
   return {
-    message: `${problem} ${remedy}, with the tool that installed the chart. To find out which tool that was, read the annotations that this command prints:`,
-    repair: `${kubectlPrefix()} get deployments,daemonsets -A -l ${PRODUCT_SELECTOR} -o ${shellWord('jsonpath={.items[*].metadata.annotations}')}`,
+    message: prose`${problem} ${remedy}, with the tool that installed the chart. To find out which tool that was, read the annotations that this command prints:`,
+    repair: kubectl`get deployments,daemonsets -A -l ${PRODUCT_SELECTOR} -o ${'jsonpath={.items[*].metadata.annotations}'}`,
   };
 }
 
@@ -50,17 +51,17 @@ export function withChartRepair(
  * The release is read from the chart's webhook configurations and admission policies, which must all agree. Other
  * objects are not reliable: CRDs remain after their release is uninstalled, and a tenant can forge namespaced objects.
  */
-function findUpgradeCommand({ webhooks, admissionPolicies }: ClusterFacts): string | undefined {
+function findUpgradeCommand({ webhooks, admissionPolicies }: ClusterFacts): Command | undefined {
   const objects = [...itemsOf<Stored>(webhooks), ...itemsOf<Stored>(admissionPolicies)];
-  const commands = new Set(objects.map(toUpgradeCommand));
-  return commands.size === 1 ? [...commands][0] : undefined;
+  const commands = objects.map(toUpgradeCommand);
+  return commands.every((each) => isDeepStrictEqual(each, commands[0])) ? commands[0] : undefined;
 }
 
-function toUpgradeCommand(object: Stored): string | undefined {
+function toUpgradeCommand(object: Stored): Command | undefined {
   const annotations = textsOf(object.metadata.annotations);
   const release = annotations.get(RELEASE_NAME);
   const namespace = annotations.get(RELEASE_NAMESPACE);
   const isOwn = annotations.has(ROOT_CHART_ANNOTATION) && findTool(object) === 'Helm';
   if (!isOwn || release === undefined || namespace === undefined) return undefined;
-  return `${helmPrefix()} upgrade --install ${shellWord(release)} charts/runtime-enforcer -n ${shellWord(namespace)} --create-namespace`;
+  return helm`upgrade --install ${release} charts/runtime-enforcer -n ${namespace} --create-namespace`;
 }

@@ -3,8 +3,8 @@
 import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
+import { kubectl } from '../base/command.ts';
 import { labelsOf, type Pod, type PodTemplate } from '../base/kube-types.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templateOf } from '../cluster/workloads.ts';
 import { describeMissedContainers } from '../views/workloads/missed-containers.ts';
@@ -43,7 +43,7 @@ export function checkContainerNames(facts: ClusterFacts): readonly Finding[] {
           `${toSentence(missed)} The policy is in protect mode, but it denies nothing in a container for which it has no rules. ` +
           'If the policy was written for another workload, bind this workload to a policy of its own. ' +
           'If a container was renamed, change its name in spec.rulesByContainer. The rules then deny at once, so switch the policy to monitor mode first if the container may need other programs now:',
-        repair: `${kubectlPrefix()} edit workloadpolicy ${targetOf(policy)}`,
+        repair: kubectl`edit workloadpolicy ${targetOf(policy)}`,
       });
     }
   }

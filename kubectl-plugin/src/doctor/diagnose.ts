@@ -1,3 +1,5 @@
+import { prose } from '../base/prose.ts';
+import { helm, kubectl, plugin } from '../base/command.ts';
 import { checkAgentMetrics, checkAgents } from './agent-checks.ts';
 import { checkExcludedNodes } from './excluded-nodes.ts';
 import { type ClusterFacts, describeUnreadable, type Finding, type Severity } from './facts.ts';
@@ -17,7 +19,6 @@ import { checkRunningPrograms } from './running-programs.ts';
 import { checkStartupTaints } from './startup-checks.ts';
 import { checkTerminatingPods } from './terminating-pods.ts';
 import { checkUncheckedContainers } from './unchecked-containers.ts';
-import { helmPrefix, kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 const INSTALLATION_CHECKS = [
   checkCustomResources,
@@ -57,10 +58,8 @@ function reportNotInstalled(): Finding {
     check: 'installation',
     severity: 'error',
     subject: 'Runtime Enforcer',
-    message:
-      'Runtime Enforcer is not installed in this cluster. If a node still denies programs, see docs/operate/upgrade.md#clear-a-node-that-still-denies. ' +
-      `To install Runtime Enforcer, push its images with "${PUSH_COMMAND}", and then install the chart:`,
-    repair: `${helmPrefix()} install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --create-namespace -f ${PUSHED_VALUES} --set certificates.mode=generated`,
+    message: prose`Runtime Enforcer is not installed in this cluster. If a node still denies programs, see docs/operate/upgrade.md#clear-a-node-that-still-denies. To install Runtime Enforcer, push its images with "${PUSH_COMMAND}", and then install the chart:`,
+    repair: helm`install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --create-namespace -f ${PUSHED_VALUES} --set certificates.mode=generated`,
   };
 }
 
@@ -93,7 +92,7 @@ function checkPermissions(facts: ClusterFacts, namespace: string): readonly Find
   const base = {
     check: 'permissions',
     severity: 'warning',
-    repair: `${kubectlPrefix()} auth can-i --list`,
+    repair: kubectl`auth can-i --list`,
   } as const;
   const forbidden: (Finding & { subject: string })[] = [];
   const failed: Finding[] = [];
@@ -109,7 +108,7 @@ function checkPermissions(facts: ClusterFacts, namespace: string): readonly Find
   const message =
     `Some checks were skipped, because you may not list ${hidden}. The command doctor always reads all namespaces, also with -n. ` +
     'Ask an administrator to run doctor, or check only your own namespace:';
-  const repair = `${pluginPrefix()} workloads -n ${namespace}`;
+  const repair = plugin`workloads -n ${namespace}`;
   return [{ ...base, subject: 'cluster', message, repair }, ...failed];
 }
 

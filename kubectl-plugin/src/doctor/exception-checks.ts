@@ -1,3 +1,4 @@
+import { type Command, kubectl, plugin, toNamespaceWords } from '../base/command.ts';
 import { describeListedCredentials } from '../rules/listed-credentials.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findTemporaryProblem } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -12,16 +13,14 @@ import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-na
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describeEnd } from '../base/duration.ts';
-import { clusterScope } from '../plans/protect/namespace-policy.ts';
+import { clusterWords } from '../plans/protect/namespace-policy.ts';
 import { isNamespaced, clusterPolicyOf } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { monitorCommand } from '../views/advice/release-steps.ts';
 import { type CheckedContainers, findCovered, listCheckedContainers } from '../model/exception-coverage.ts';
 import { isParsed, orError } from '../model/protection-facts.ts';
-import { shellWord } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
-import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 import { toNamespaces } from '../model/namespace.ts';
 
 type Policy = ClusterWorkloadPolicy | WorkloadPolicy;
@@ -85,11 +84,10 @@ function describeOpening(
   const { namespace, workload, container, image, until = '', reason, grantedBy } = opening;
   const author = grantedBy === undefined ? '' : ` The switch was made by ${grantedBy}.`;
   let repair = listCommand(namespace);
-  if (isClusterPause(opening))
-    repair = `${pluginPrefix()} unprotect ${clusterScope(policy.metadata.name)} --for 0`;
+  if (isClusterPause(opening)) repair = plugin`unprotect ${clusterWords(policy.metadata.name)} --for 0`;
   if (namespace !== undefined && (container ?? image) === undefined) {
-    const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
-    repair = `${pluginPrefix()} unprotect ${operand} --for 0`;
+    const operand = workload ? [workloadOperand(workload), '-n', namespace] : ['namespace', namespace];
+    repair = plugin`unprotect ${operand} --for 0`;
     // The suggested `unprotect` command would fail if the workload no longer exists. So if the workload has no
     // containers, suggest `policy monitor`, which can end temporary monitor mode too.
     const name = isNamespaced(policy) ? policy.metadata.name : `cwp/${policy.metadata.name}`;
@@ -137,7 +135,7 @@ function checkStored(policy: Policy): Finding[] {
   if (message === undefined) return [];
   const removal = { [TEMPORARY_EXCEPTIONS_KEY]: null };
   const patch = JSON.stringify({ metadata: { labels: removal, annotations: removal } });
-  const repair = `${kubectlPrefix()} patch ${operandsOf(policy)} --type merge -p ${shellWord(patch)}`;
+  const repair = kubectl`patch ${operandsOf(policy)} --type merge -p ${patch}`;
   return [{ check: 'invalid-exceptions', severity: 'error', subject: subjectOf(policy), message, repair }];
 }
 
@@ -151,14 +149,14 @@ function checkCredentials(policy: Policy): Finding[] {
     severity: 'note',
     subject: subjectOf(policy),
     message,
-    repair: `${kubectlPrefix()} edit ${operandsOf(policy)}`,
+    repair: kubectl`edit ${operandsOf(policy)}`,
   }));
 }
 
-function operandsOf(policy: Policy): string {
+function operandsOf(policy: Policy): string[] {
   return isNamespaced(policy)
-    ? `workloadpolicy ${targetOf(policy)}`
-    : `clusterworkloadpolicy ${policy.metadata.name}`;
+    ? ['workloadpolicy', ...targetOf(policy)]
+    : ['clusterworkloadpolicy', policy.metadata.name];
 }
 
 function subjectOf(policy: Policy): string {
@@ -168,6 +166,6 @@ function subjectOf(policy: Policy): string {
     : `ClusterWorkloadPolicy ${name}`;
 }
 
-function listCommand(namespace: string | undefined): string {
-  return `${pluginPrefix()} policy exceptions ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+function listCommand(namespace: string | undefined): Command {
+  return plugin`policy exceptions ${toNamespaceWords(namespace)}`;
 }

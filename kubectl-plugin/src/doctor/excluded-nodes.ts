@@ -5,12 +5,13 @@ import {
   findExclusion,
   parseAgentPlacement,
 } from '@runtime-enforcer/api/status/nodes/agent-placement';
+import { prose } from '../base/prose.ts';
+import { plugin } from '../base/command.ts';
 import { groupsOf } from '../base/groups.ts';
 import { labelsOf } from '../base/kube-types.ts';
 import { nodeOf } from '../cluster/components.ts';
 import { counted, shortList } from '../output/named.ts';
 import { aboutNode, type ClusterFacts, controllerFlag, type Finding, itemsOf } from './facts.ts';
-import { pluginPrefix } from '../base/programs.ts';
 
 /** Moves the nodes that cannot have an agent out of `nodes`, so that no check expects an agent there. */
 export function separateExcludedNodes(facts: ClusterFacts): ClusterFacts {
@@ -54,7 +55,7 @@ export function checkExcludedNodes({ excludedNodes = new Map(), pods }: ClusterF
     const subject =
       names.size === 1
         ? aboutNode(firstName)
-        : `${names.size} nodes (${shortList([...names], 'status --pods -A')})`;
+        : prose`${names.size} nodes (${shortList([...names], plugin`status --pods -A`)})`;
     const base = { check: 'excluded-nodes', severity: 'note', subject } as const;
     const affected = itemsOf(pods).filter(
       ({ nodeName, enforcement }) => names.has(nodeName) && enforcement.state !== 'finished',
@@ -64,7 +65,7 @@ export function checkExcludedNodes({ excludedNodes = new Map(), pods }: ClusterF
     return {
       ...base,
       message: `${exclusion} Policies are therefore not enforceable for ${counted(affected.length, 'pod')}. To list the workloads:`,
-      repair: `${pluginPrefix()} workloads -A --state not-enforceable -o wide`,
+      repair: plugin`workloads -A --state not-enforceable -o wide`,
     };
   });
 }

@@ -6,6 +6,8 @@ import type {
 import type { ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import type { Command } from '../base/command.ts';
+import { isProse, type Prose } from '../base/prose.ts';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
 import type { LeftoverExceptions } from '../model/deleted-namespaces.ts';
@@ -111,7 +113,7 @@ export type Severity = 'error' | 'warning' | 'note';
  * reported that node. Any other object, or a group of objects, is given by its name, such as `Deployment shop/web`.
  */
 export type Subject =
-  | string
+  | Prose
   | { readonly kind: 'node'; readonly node: string }
   /** `pod` is the agent's pod, as `namespace/name`. */
   | { readonly kind: 'agent'; readonly node: string; readonly pod?: string };
@@ -132,14 +134,14 @@ export interface Finding {
   readonly check: string;
   readonly severity: Severity;
   readonly subject: Subject;
-  readonly message: string;
+  readonly message: Prose;
   /** A command that repairs the problem or, if there is none, shows more details. */
-  readonly repair?: string | PodReplacement | undefined;
+  readonly repair?: Command | PodReplacement | undefined;
 }
 
 export interface Cause {
-  readonly message: string;
-  readonly repair?: string | undefined;
+  readonly message: Prose;
+  readonly repair?: Command | undefined;
 }
 
 export type Problem = Pick<Finding, 'severity' | 'message'>;
@@ -149,7 +151,7 @@ export function aboutNode(node: string): Subject {
 }
 
 export function isAboutNode({ subject }: Finding, node: string): boolean {
-  return typeof subject === 'object' && subject.node === node;
+  return !isProse(subject) && subject.node === node;
 }
 
 /** Returns the items of a fetched list, or an empty list if it could not be fetched. */
@@ -196,6 +198,6 @@ export function targetOf({
   metadata,
 }: {
   readonly metadata: Pick<KubeObject['metadata'], 'name' | 'namespace'>;
-}): string {
-  return `${metadata.name} -n ${metadata.namespace ?? ''}`;
+}): string[] {
+  return [metadata.name, '-n', metadata.namespace ?? ''];
 }

@@ -1,8 +1,9 @@
 // Reports what can go wrong while a node passes from its previous agent to a new agent. The previous agent stays ready
 // on standby until the new agent works, so a ready pod does not show that the node is served.
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
+import { prose, type Prose } from '../base/prose.ts';
+import { kubectl } from '../base/command.ts';
 import { isFinished, type Pod } from '../base/kube-types.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 import { isTerminating, nodeOf } from '../cluster/components.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, nameNodes, targetOf } from './facts.ts';
 import { isLeaving, servedNodes, standingsOf } from './progress.ts';
@@ -11,16 +12,13 @@ import { describePodState, logsOf } from './stalled-pods.ts';
 /** Describes a new agent that failed after it took its node, and to which the previous agent now refuses the node. */
 export function describeBarredAgent(agent: Pod): Cause {
   return {
-    message:
-      `This new agent failed after it had taken the node over, and its pod is not ready (${describePodState(agent)}). ` +
-      'The previous agent serves the node again, and does not hand it to this pod a second time, so the upgrade cannot finish. ' +
-      `${adviseOnFailure(agent)} To try again without a change, delete the pod:`,
-    repair: `${kubectlPrefix()} delete pod ${targetOf(agent)}`,
+    message: prose`This new agent failed after it had taken the node over, and its pod is not ready (${describePodState(agent)}). The previous agent serves the node again, and does not hand it to this pod a second time, so the upgrade cannot finish. ${adviseOnFailure(agent)} To try again without a change, delete the pod:`,
+    repair: kubectl`delete pod ${targetOf(agent)}`,
   };
 }
 
 /** Says why the container of a failed agent last ended, if it has ended, and what the user should do next. */
-function adviseOnFailure({ metadata, status }: Pod): string {
+function adviseOnFailure({ metadata, status }: Pod): Prose {
   const containers = status?.containerStatuses ?? [];
   const container = containers.find(({ name }) => name === 'agent');
   const ended = container?.state?.terminated ?? container?.lastState?.terminated;
@@ -31,10 +29,10 @@ function adviseOnFailure({ metadata, status }: Pod): string {
       "Upgrade again with a higher limit in the chart's value agent.resources.limits.memory, or roll the upgrade back."
     );
   const hasRestarted = containers.some(({ restartCount }) => restartCount > 0);
-  const log = `${kubectlPrefix()} logs -n ${metadata.namespace ?? ''} ${metadata.name} --tail=50${hasRestarted ? ' --previous' : ''}`;
-  const advice = `Look for the cause with "${log}", and then correct the upgrade or roll it back.`;
+  const log = kubectl`logs -n ${metadata.namespace ?? ''} ${metadata.name} --tail=50 ${hasRestarted ? '--previous' : []}`;
+  const advice = prose`Look for the cause with "${log}", and then correct the upgrade or roll it back.`;
   if (ended?.reason === undefined) return advice;
-  return `The new agent's container last ended with the reason ${ended.reason} (exit code ${ended.exitCode}). ${advice}`;
+  return prose`The new agent's container last ended with the reason ${ended.reason} (exit code ${ended.exitCode}). ${advice}`;
 }
 
 /**

@@ -1,12 +1,11 @@
+import { kubectl, npm } from '../base/command.ts';
 import type { Pod } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
-import { chainCommands } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { withChartRepair } from './chart-repair.ts';
 import { groupsOf } from '../base/groups.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 
-export const PUSH_COMMAND = 'npm run images -- --push REGISTRY/PATH';
+export const PUSH_COMMAND = npm`run images -- --push REGISTRY/PATH`;
 /** The values file that selects the images which `npm run images` has pushed. */
 export const PUSHED_VALUES = 'images/dist/values.yaml';
 const PULL_FAILURES = new Set([
@@ -51,12 +50,12 @@ export function checkImages(facts: ClusterFacts): readonly Finding[] {
     const message = describePullFailure(failure);
     if (isLocal(failure.image)) {
       const cause = withChartRepair(facts, message, { option: '-f', text: PUSHED_VALUES });
-      return { ...base, ...cause, repair: chainCommands(PUSH_COMMAND, cause.repair) };
+      return { ...base, ...cause, repair: PUSH_COMMAND.and(cause.repair) };
     }
     return {
       ...base,
       message: `${message} Check the image's name in the chart's values, and set imagePullSecrets if the registry requires a login.`,
-      repair: `${kubectlPrefix()} describe pod ${name} -n ${namespace}`,
+      repair: kubectl`describe pod ${name} -n ${namespace}`,
     };
   });
 }

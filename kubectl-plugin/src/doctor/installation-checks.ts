@@ -6,6 +6,7 @@ import {
   WORKLOAD_POLICY_PROPOSAL_PLURAL,
 } from '@runtime-enforcer/api/resources/api-names';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
+import { kubectl } from '../base/command.ts';
 import { componentSelector, isReady } from '../cluster/components.ts';
 import { activeCondition, recordOf } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
@@ -19,7 +20,6 @@ import {
   type WebhookConfiguration,
 } from './facts.ts';
 import { describePodState, toInspectCommand } from './stalled-pods.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 
 const WEBHOOK_KINDS = ['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration'] as const;
 const WITHOUT_CONTROLLER =
@@ -56,7 +56,7 @@ export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
     if (activeCondition(crd, 'Established') !== undefined) return [];
     const message =
       'The API server has not established this CustomResourceDefinition, so its objects cannot be used. To see why:';
-    return [{ ...base, message, repair: `${kubectlPrefix()} describe crd ${crd.metadata.name}` }];
+    return [{ ...base, message, repair: kubectl`describe crd ${crd.metadata.name}` }];
   });
 }
 
@@ -133,7 +133,7 @@ export function checkCertificates(facts: ClusterFacts): readonly Finding[] {
   const ofSecrets = itemsOf(secrets).flatMap((secret) => {
     // The controller checks the certificates in its own Secrets at least every 30 seconds. A bad certificate here means
     // that the controller has not replaced it, so suggest restarting the controller.
-    const repair = `${kubectlPrefix()} rollout restart deployment -n ${secret.metadata.namespace ?? ''} -l ${componentSelector('controller')}`;
+    const repair = kubectl`rollout restart deployment -n ${secret.metadata.namespace ?? ''} -l ${componentSelector('controller')}`;
     return checkCertificate(secret.data?.['tls.crt'], nowMs, {
       subject: `Secret ${objectKey(secret)}`,
       repair,

@@ -1,6 +1,7 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { expect, it } from 'vitest';
+import { formatProse } from '../base/prose.ts';
 import { checkNodes, createCheckPod, mergeNodeFindings, parseCheckOutput } from './node-check.ts';
 import { toPrintedFinding } from './printed-finding.ts';
 
@@ -68,7 +69,11 @@ it.each([
     const nodeInfo = { osImage, kernelVersion, architecture };
     const node: KubeObject = { metadata: { name: 'n', labels: { [label]: 'x' } }, status: { nodeInfo } };
     const [finding] = parseCheckOutput(toOutput([check, 'missing', 'No.']), node);
-    expect(finding?.message.split(' For this platform: ')[1]?.slice(0, step?.length)).toBe(step);
+    expect(
+      formatProse(finding?.message ?? '')
+        .split(' For this platform: ')[1]
+        ?.slice(0, step?.length),
+    ).toBe(step);
   },
 );
 

@@ -1,7 +1,7 @@
 // Reports nodes that are short of disk space or process IDs. The kubelet of such a node evicts pods, and rejects every
 // new pod that has no critical priority, whatever the pod tolerates.
+import { kubectl } from '../base/command.ts';
 import { activeCondition, type Node, type Pod } from '../base/kube-types.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 import { componentSelector, isAwaitingKubelet } from '../cluster/components.ts';
 import { aboutNode, type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { isLeaving, servedNodes } from './progress.ts';
@@ -56,7 +56,7 @@ export function checkNodePressure(facts: ClusterFacts): readonly Finding[] {
       `${state}, so the kubelet evicts or rejects the agent's pods. ${consequence} ` +
       "To prevent that in future, set the chart's value agent.priorityClassName to system-cluster-critical. " +
       `${pressure.remedy} on the node now, and then delete the evicted pods:`;
-    const repair = `${kubectlPrefix()} delete pods -n ${rejected.metadata.namespace ?? ''} -l ${componentSelector('agent')} --field-selector status.phase=Failed`;
+    const repair = kubectl`delete pods -n ${rejected.metadata.namespace ?? ''} -l ${componentSelector('agent')} --field-selector status.phase=Failed`;
     return [{ ...base, severity: 'error', message, repair }];
   });
 }

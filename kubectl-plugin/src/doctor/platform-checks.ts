@@ -1,10 +1,10 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { findMissingDriver } from '@runtime-enforcer/api/platform/csi-driver';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { kubectl } from '../base/command.ts';
 import { portOf } from '../cluster/agent-metrics.ts';
 import { isReady, isTerminating, namespacesOf, nodeOf } from '../cluster/components.ts';
 import { isFinished, labelsOf, numberOf, type Pod, type Workload } from '../base/kube-types.ts';
-import { chainCommands, shellWord } from '../output/shell-word.ts';
 import {
   type Cause,
   type ClusterFacts,
@@ -17,7 +17,6 @@ import {
 import { withChartRepair } from './chart-repair.ts';
 import { isLeaving } from './progress.ts';
 import { intendedNodeOf, logsOf } from './stalled-pods.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 
 export const PRIVILEGED_LABEL = 'pod-security.kubernetes.io/enforce=privileged';
 
@@ -94,9 +93,8 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
     if (itemsOf(facts.privilegedNamespaces).some(({ metadata }) => metadata.name === namespace)) return [];
     const message = `The API server refuses the agent's pods, because the namespace enforces the Pod Security level ${level}. The agent needs the level privileged. To set that level:`;
     // The restart makes the DaemonSet controller try again at once, instead of waiting for its backoff to end.
-    const repair = chainCommands(
-      `${kubectlPrefix()} label namespace ${namespace} ${PRIVILEGED_LABEL} --overwrite`,
-      `${kubectlPrefix()} rollout restart daemonset ${name} -n ${namespace}`,
+    const repair = kubectl`label namespace ${namespace} ${PRIVILEGED_LABEL} --overwrite`.and(
+      kubectl`rollout restart daemonset ${name} -n ${namespace}`,
     );
     return [{ ...base, check: 'pod-security', message, repair }];
   });
@@ -113,10 +111,10 @@ function describeRefusal(reason: string, daemonSet: Workload, facts: ClusterFact
       ? `The API server refuses the agent's new pods, so a new node gets no agent, and an upgrade does not finish (${reason}).`
       : `The API server refuses the agent's new pods (${reason}). There is no agent on ${nameNodes(missing)}, so containers that start there may run unchecked.`;
   if (!LIMIT_FAILURE.test(reason))
-    return { message: problem, repair: `${kubectlPrefix()} describe daemonset ${targetOf(daemonSet)}` };
+    return { message: problem, repair: kubectl`describe daemonset ${targetOf(daemonSet)}` };
   return {
     message: `${problem} Change the namespace's LimitRange or ResourceQuota, or the chart's values agent.resources and agent.gate.resources, which are for the pod's two containers. To see the limits:`,
-    repair: `${kubectlPrefix()} describe limitrange,resourcequota -n ${daemonSet.metadata.namespace ?? ''}`,
+    repair: kubectl`describe limitrange,resourcequota -n ${daemonSet.metadata.namespace ?? ''}`,
   };
 }
 
@@ -130,12 +128,10 @@ export function missingDriverCause(facts: ClusterFacts, pod: Pod): Cause | undef
   const { isTainted } = missing;
   const message = toSentence(missing.message);
   const [driver] = daemonSets(facts, 'app.kubernetes.io/name', 'cert-manager-csi-driver');
-  if (driver === undefined) return { message, repair: `${kubectlPrefix()} get csidrivers` };
-  const target = `daemonset ${targetOf(driver)}`;
+  if (driver === undefined) return { message, repair: kubectl`get csidrivers` };
+  const target = ['daemonset', ...targetOf(driver)];
   const patch = JSON.stringify({ spec: { template: { spec: { tolerations: [{ operator: 'Exists' }] } } } });
-  const repair = isTainted
-    ? `${kubectlPrefix()} patch ${target} -p ${shellWord(patch)}`
-    : `${kubectlPrefix()} describe ${target}`;
+  const repair = isTainted ? kubectl`patch ${target} -p ${patch}` : kubectl`describe ${target}`;
   return { message, repair };
 }
 

@@ -1,3 +1,4 @@
+import { type Command, kubectl, plugin } from '../base/command.ts';
 import { AGENT_PLUGIN, pluginRequirement, REQUIRED_PLUGINS_ANNOTATION } from './required-plugins.ts';
 import { groupsOf } from '../base/groups.ts';
 import { isFinished, type Pod, textsOf } from '../base/kube-types.ts';
@@ -7,7 +8,6 @@ import { templatePolicy } from '../cluster/workloads.ts';
 import { toExportCommand } from '../views/workloads/binding-step.ts';
 import type { PodAndState } from '../model/pod-protection.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
-import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 /**
  * `doctor` reports each workload separately if at most this many have the same problem. Otherwise it reports them
@@ -42,7 +42,7 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
       const others = isSummary ? ' The command "status --pods -A" lists all affected pods.' : '';
       const message = `${which} is not enforced: ${pod.why.replace(/\.$/, '')}.${others}`;
       const repair = pod.policy
-        ? `${kubectlPrefix()} describe pod ${pod.podName} -n ${pod.namespace}`
+        ? kubectl`describe pod ${pod.podName} -n ${pod.namespace}`
         : repairWithoutPolicy(pod, facts);
       return { check: 'unbound-pods', severity: 'error', subject, message, repair };
     });
@@ -64,7 +64,7 @@ function podsSubject(pod: PodName, count: number): string {
  * of that policy, the command promotes the proposal, or exports it if a tool such as Argo CD manages the workload.
  * Otherwise the command removes the label from the workload, or deletes the pod or its Job.
  */
-function repairWithoutPolicy(pod: PodAndState, { proposals, workloads }: ClusterFacts): string {
+function repairWithoutPolicy(pod: PodAndState, { proposals, workloads }: ClusterFacts): Command {
   const { namespace, podName, policyName, workloadKind, workloadName } = pod;
   const isProposed = itemsOf(proposals).some(
     ({ metadata }) => metadata.namespace === namespace && metadata.name === policyName,
@@ -76,14 +76,14 @@ function repairWithoutPolicy(pod: PodAndState, { proposals, workloads }: Cluster
       object.metadata.namespace === namespace,
   );
   if (isProposed && owner !== undefined && findTool(owner.object) !== undefined)
-    return `${pluginPrefix()} ${toExportCommand(policyName, namespace).join(' ')}`;
-  if (isProposed) return `${pluginPrefix()} promote ${policyName} -n ${namespace}`;
+    return plugin`${toExportCommand(policyName, namespace)}`;
+  if (isProposed) return plugin`promote ${policyName} -n ${namespace}`;
   if (owner === undefined || templatePolicy(owner.object, owner.resource) === undefined)
-    return `${kubectlPrefix()} delete pod ${podName} -n ${namespace}`;
+    return kubectl`delete pod ${podName} -n ${namespace}`;
   // A Job cannot be unbound, because its pod template cannot be changed, so it must be deleted.
   return owner.resource.kind === 'Job'
-    ? `${kubectlPrefix()} delete job ${workloadName} -n ${namespace}`
-    : `${pluginPrefix()} unbind ${owner.resource.singular}/${workloadName} -n ${namespace}`;
+    ? kubectl`delete job ${workloadName} -n ${namespace}`
+    : plugin`unbind ${owner.resource.singular}/${workloadName} -n ${namespace}`;
 }
 
 /**
@@ -103,7 +103,7 @@ export function checkRequiredPlugins({ podObjects, owners }: ClusterFacts): read
   );
   return alike.map((group): Finding => {
     const [{ place, problem }] = group;
-    const repair = `${kubectlPrefix()} get pod ${place.podName} -n ${place.namespace} -o jsonpath='{.metadata.annotations}'`;
+    const repair = kubectl`get pod ${place.podName} -n ${place.namespace} -o jsonpath='{.metadata.annotations}'`;
     return { check: 'required-plugins', ...problem, subject: podsSubject(place, group.length), repair };
   });
 }

@@ -3,9 +3,9 @@
 import type { Requirement } from '@runtime-enforcer/api/policy/label-requirement';
 import { isJsonObject, type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { LabelSelectorError, matchesLabels, toLabelSelector } from '@runtime-enforcer/kube/label-selector';
+import { kubectl } from '../base/command.ts';
 import { withChartRepair } from './chart-repair.ts';
 import { type ClusterFacts, describeUnreadable, type Finding, type Monitoring, targetOf } from './facts.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 
 interface SelectedKind {
   readonly kind: string;
@@ -72,7 +72,7 @@ export function checkPrometheusSelectors(facts: ClusterFacts): readonly Finding[
       const message = `Runtime Enforcer's alerts cannot fire, because this server does not select the chart's ${kinds}. ${text}.`;
       const cause =
         values === ''
-          ? { message, repair: `${kubectlPrefix()} get ${kind.toLowerCase()} ${targetOf(server)} -o yaml` }
+          ? { message, repair: kubectl`get ${kind.toLowerCase()} ${targetOf(server)} -o yaml` }
           : withChartRepair(facts, message, { option: '--set-string', text: values });
       findings.push({ check, severity: 'warning', subject: `${kind} ${objectKey(server)}`, ...cause });
     }

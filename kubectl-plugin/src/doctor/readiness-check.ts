@@ -4,7 +4,8 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
-import { pluginPrefix } from '../base/programs.ts';
+import { prose } from '../base/prose.ts';
+import { plugin } from '../base/command.ts';
 import { clusterPolicyOf, listObjects } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { CAUSE_NAMES } from '../forecast/readiness-report.ts';
@@ -20,7 +21,7 @@ import { type ClusterFacts, describeUnreadable, type Finding, itemsOf } from './
 import { ClusterReader } from '../cluster/cluster-reader.ts';
 import { EVERYTHING, readNamespaces } from '../model/namespace-reader.ts';
 
-const LISTING = 'workloads -A -o wide';
+const LISTING = plugin`workloads -A -o wide`;
 
 /**
  * Fetches the readiness of the workloads that `protect --ready-after` has left in monitor mode. It sends no request if
@@ -69,7 +70,7 @@ export function checkStillMonitored(facts: ClusterFacts): readonly Finding[] {
 }
 
 function checkWorkloads({ waiting }: ClusterFacts): readonly Finding[] {
-  const finding = { check: 'waiting', severity: 'note', repair: `${pluginPrefix()} ${LISTING}` } as const;
+  const finding = { check: 'waiting', severity: 'note', repair: LISTING } as const;
   if (waiting?.ok === false)
     return [
       {
@@ -86,8 +87,6 @@ function checkWorkloads({ waiting }: ClusterFacts): readonly Finding[] {
     if (own.length > 0) counts.push(`${name}: ${own.length}`);
     titles.push(...own.map(({ title }) => title));
   }
-  const message =
-    `These workloads stay in monitor mode until they are ready for protect mode: ${shortList(titles, LISTING)}. ` +
-    `Their violations are not denied, and are not sent to the pager. Workloads by reason: ${counts.join(', ')}. To see the next step for each workload:`;
+  const message = prose`These workloads stay in monitor mode until they are ready for protect mode: ${shortList(titles, LISTING)}. Their violations are not denied, and are not sent to the pager. Workloads by reason: ${counts.join(', ')}. To see the next step for each workload:`;
   return [{ ...finding, subject: counted(titles.length, 'workload'), message }];
 }

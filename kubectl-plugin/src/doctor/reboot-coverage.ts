@@ -3,8 +3,8 @@
 
 import type { RebootCoverage } from '@runtime-enforcer/api/status/nodes/reboot-coverage';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
+import { kubectl, plugin } from '../base/command.ts';
 import type { Pod } from '../base/kube-types.ts';
-import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 import { nodeOf } from '../cluster/components.ts';
 import { parseMetrics } from './agent-checks.ts';
 import { type ClusterFacts, type Finding, itemsOf, nameNodes, targetOf } from './facts.ts';
@@ -48,9 +48,9 @@ export function checkRebootCoverage(facts: ClusterFacts): readonly Finding[] {
     if (coverage === 'covered' || agent === undefined) continue;
     const repairs = {
       unproven: undefined,
-      'switched-off': `${pluginPrefix()} doctor -o wide`,
-      'old-runtime': `${kubectlPrefix()} get nodes -o wide`,
-      'not-installed': `${kubectlPrefix()} logs ${targetOf(agent)} -c gate`,
+      'switched-off': plugin`doctor -o wide`,
+      'old-runtime': kubectl`get nodes -o wide`,
+      'not-installed': kubectl`logs ${targetOf(agent)} -c gate`,
     };
     const subject = nameNodes(agents.map(nodeOf));
     findings.push({

@@ -1,3 +1,4 @@
+import { kubectl, plugin } from '../base/command.ts';
 import { describeGaps, volumeGaps } from '../review/proposal-messages.ts';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
@@ -31,7 +32,6 @@ import { checkPods, checkRequiredPlugins } from './pod-checks.ts';
 import { checkAutoBinding, checkTemplatePolicies, isActiveAndUnowned } from './template-checks.ts';
 import { checkExceptions } from './exception-checks.ts';
 import { checkStillMonitored } from './readiness-check.ts';
-import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 /** Checks the policies and proposals, and the pods and workloads that use them. */
 export function checkResources(facts: ClusterFacts): readonly Finding[] {
@@ -60,7 +60,7 @@ export function checkResources(facts: ClusterFacts): readonly Finding[] {
 function checkReadable({ unreadablePolicies }: ClusterFacts): readonly Finding[] {
   return [...unreadablePolicies].map(([key, message]) => {
     const [namespace = '', name = ''] = key.split('/');
-    const repair = `${kubectlPrefix()} edit workloadpolicy ${name} -n ${namespace}`;
+    const repair = kubectl`edit workloadpolicy ${name} -n ${namespace}`;
     return { check: 'policies', severity: 'error', subject: `WorkloadPolicy ${key}`, message, repair };
   });
 }
@@ -84,7 +84,7 @@ function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
     const cause = isJob
       ? {
           message: `${message} The template of a Job cannot be changed, so recreate the Job.`,
-          repair: `${kubectlPrefix()} get ${workload} -n ${namespace} -o yaml`,
+          repair: kubectl`get ${workload} -n ${namespace} -o yaml`,
         }
       : adviseOnBinding(message, { resource, object }, label);
     return [{ check: 'misplaced-labels', severity: 'error', subject, ...cause }];
@@ -161,7 +161,7 @@ function adviseOnUnused(
   if (found === undefined)
     return {
       message: `${message} If you no longer need the policy, delete it:`,
-      repair: `${kubectlPrefix()} delete workloadpolicy ${name} -n ${namespace}`,
+      repair: kubectl`delete workloadpolicy ${name} -n ${namespace}`,
     };
   const { resource, object } = found;
   const workload = `${resource.kind} ${object.metadata.name}`;
@@ -177,7 +177,7 @@ function adviseOnBinding(problem: string, { resource, object }: KnownWorkload, p
   const workload = { operand: `${resource.singular}/${name}`, tool: findTool(object) };
   const { command, inGit } = findBindingStep(workload, { name: policy, namespace });
   const message = inGit === undefined ? problem : `${problem} ${toSentence(inGit)}`;
-  return { message, repair: `${pluginPrefix()} ${command.join(' ')}` };
+  return { message, repair: plugin`${command}` };
 }
 
 /**
@@ -204,7 +204,7 @@ function checkProposals({ proposals }: ClusterFacts): readonly Finding[] {
     if (failed === undefined) return [];
     const subject = `WorkloadPolicyProposal ${objectKey(proposal)}`;
     const message = `The controller could not promote this proposal to a policy: ${failed.message}`;
-    const repair = `${kubectlPrefix()} describe workloadpolicyproposal ${targetOf(proposal)}`;
+    const repair = kubectl`describe workloadpolicyproposal ${targetOf(proposal)}`;
     return [{ check: 'promotions', severity: 'error', subject, message, repair }];
   });
 }
@@ -225,7 +225,7 @@ function checkLearning({ proposals, workloads }: ClusterFacts): readonly Finding
     if (!proposal.ok) return [];
     const { namespace, name, ownerReferences } = proposal.value.metadata;
     const subject = `WorkloadPolicyProposal ${namespace}/${name}`;
-    const repair = `${pluginPrefix()} proposal review ${name} -n ${namespace}`;
+    const repair = plugin`proposal review ${name} -n ${namespace}`;
     return learningCoverage(proposal.value, podSpecs.get(ownerReferences[0]?.uid ?? '')).flatMap(
       (container): Finding[] => {
         const gaps = describeGaps(container);
@@ -234,7 +234,7 @@ function checkLearning({ proposals, workloads }: ClusterFacts): readonly Finding
         const findings: Finding[] = [];
         if (gaps.length > 0) findings.push({ ...note, message, repair });
         for (const gap of volumeGaps([container]))
-          findings.push({ ...note, message: gap, repair: `${repair} --compare-draft` });
+          findings.push({ ...note, message: gap, repair: repair.with('--compare-draft') });
         return findings;
       },
     );

@@ -2,6 +2,7 @@ import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names'
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { kubectl } from '../base/command.ts';
 import { labelsOf, recordOf } from '../base/kube-types.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import {
@@ -15,7 +16,6 @@ import {
 import type { Finding } from './facts.ts';
 import { ignoreMissingKind } from './gather-facts.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 
 /**
  * A field of our CRDs, or one value of a field, that was added in the release `since`.
@@ -74,7 +74,7 @@ function findUnreadable(object: KubeObject): Finding | undefined {
     severity: 'error',
     subject: `${kind} ${objectKey(object)}`,
     message: unreadable.cause,
-    repair: `${kubectlPrefix()} edit ${kubectlTarget(kind, object)}`,
+    repair: kubectl`edit ${kubectlTarget(kind, object)}`,
   };
 }
 
@@ -101,7 +101,7 @@ export function findNewFields(object: KubeObject, fields: readonly NewField[]): 
     return {
       ...base,
       message: `This kind of object needs ${first.since} or later. Delete the object before the rollback:`,
-      repair: `${kubectlPrefix()} delete ${target}`,
+      repair: kubectl`delete ${target}`,
     };
   const message = [...Map.groupBy(used, ({ since }) => since)]
     .map(([since, group]) => `The object needs ${since} for ${group.map(describeField).join(', ')}.`)
@@ -109,7 +109,7 @@ export function findNewFields(object: KubeObject, fields: readonly NewField[]): 
   return {
     ...base,
     message: `${message} Remove these settings before the rollback:`,
-    repair: `${kubectlPrefix()} edit ${target}`,
+    repair: kubectl`edit ${target}`,
   };
 }
 
@@ -136,6 +136,6 @@ function valuesBelow(
 }
 
 /** Returns the kubectl arguments that identify an object, such as `workloadpolicy web -n shop`. */
-function kubectlTarget(kind: string, { metadata: { name, namespace } }: KubeObject): string {
-  return `${kind.toLowerCase()} ${name}${namespace === undefined ? '' : ` -n ${namespace}`}`;
+function kubectlTarget(kind: string, { metadata: { name, namespace } }: KubeObject): string[] {
+  return [kind.toLowerCase(), name, ...(namespace === undefined ? [] : ['-n', namespace])];
 }

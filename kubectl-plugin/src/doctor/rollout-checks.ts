@@ -8,6 +8,7 @@ import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import { CLUSTER_WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import { parseClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { kubectl, plugin } from '../base/command.ts';
 import { isReady } from '../cluster/components.ts';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
@@ -16,7 +17,6 @@ import { aboutNode, isAboutNode, type ClusterFacts, type Finding, itemsOf } from
 import { logsOf } from './stalled-pods.ts';
 import { CHANGE_GRACE_MS, isJoining, isLeaving, isRecent, servedNodes } from './progress.ts';
 import { groupsOf } from '../base/groups.ts';
-import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 const SHOWN_NODES = 3;
 
@@ -137,7 +137,7 @@ function isOverdue({ metadata }: WorkloadPolicy, { nowMs }: ClusterFacts): boole
 }
 
 export function aboutPolicy({ metadata: { namespace, name } }: WorkloadPolicy, message: string): Finding {
-  const repair = `${pluginPrefix()} policy show ${name} -n ${namespace}`;
+  const repair = plugin`policy show ${name} -n ${namespace}`;
   const subject = `WorkloadPolicy ${namespace}/${name}`;
   return { check: 'policies', severity: 'error', subject, message, repair };
 }
@@ -158,11 +158,11 @@ export function checkClusterPolicies(facts: ClusterFacts): readonly Finding[] {
           ...base,
           severity: 'error',
           message,
-          repair: `${kubectlPrefix()} edit clusterworkloadpolicy ${name}`,
+          repair: kubectl`edit clusterworkloadpolicy ${name}`,
         },
       ];
     }
-    const repair = `${kubectlPrefix()} describe clusterworkloadpolicy ${name}`;
+    const repair = kubectl`describe clusterworkloadpolicy ${name}`;
     const { status } = parsed.value;
     if (status?.observedGeneration === undefined) {
       const isNew = isRecent(object.metadata['creationTimestamp'], CHANGE_GRACE_MS, facts);

@@ -5,8 +5,9 @@ import type { ViolationItem } from '@runtime-enforcer/api/status/violations/viol
 import { modeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { hasEscapedProtection } from '@runtime-enforcer/api/status/violations/violation-rank';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
+import { prose } from '../base/prose.ts';
+import { plugin } from '../base/command.ts';
 import { groupsOf } from '../base/groups.ts';
-import { pluginPrefix } from '../base/programs.ts';
 import { counted, shortList } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { createdMsOf } from '../base/kube-types.ts';
@@ -23,25 +24,19 @@ export function checkRunningPrograms(facts: ClusterFacts): readonly Finding[] {
   return groups.map((group): Finding => {
     const [first] = group;
     const { namespace } = first;
-    const listing = `violations -n ${namespace}`;
+    const listing = plugin`violations -n ${namespace}`;
     const pods = [...new Set(group.map(({ record }) => record.podName))];
     const paths = shortList([...new Set(group.map(({ record }) => record.executablePath))], listing);
     const subject =
       pods.length === 1
         ? `Pod ${namespace}/${first.record.podName}`
-        : `${counted(pods.length, 'pod')} in ${namespace} (${shortList(pods, listing)})`;
-    const base = { check: 'running-programs', subject, repair: `${pluginPrefix()} ${listing}` };
+        : prose`${counted(pods.length, 'pod')} in ${namespace} (${shortList(pods, listing)})`;
+    const base = { check: 'running-programs', subject, repair: listing };
     if (!isSuspicious(first)) {
-      const message =
-        `The agent found programs running that protect mode denies: ${paths}. ` +
-        'That is expected after a policy became stricter, because a policy does not stop a running program. Their next start will be denied. ' +
-        'To review the violations:';
+      const message = prose`The agent found programs running that protect mode denies: ${paths}. That is expected after a policy became stricter, because a policy does not stop a running program. Their next start will be denied. To review the violations:`;
       return { ...base, severity: 'note', message };
     }
-    const message =
-      `The agent found programs running that are not from the image, although protect mode denies them: ${paths}. This may be an attack. ` +
-      'The programs started before the policy was enforced in the container, and may still be running. ' +
-      'Find out who started the programs, and then delete the affected pods or acknowledge the violations. To see the violations:';
+    const message = prose`The agent found programs running that are not from the image, although protect mode denies them: ${paths}. This may be an attack. The programs started before the policy was enforced in the container, and may still be running. Find out who started the programs, and then delete the affected pods or acknowledge the violations. To see the violations:`;
     return { ...base, severity: 'warning', message };
   });
 }

@@ -1,6 +1,6 @@
 // Explains why a pod of Runtime Enforcer does not run, from what the kubelet and the scheduler have written into its status.
+import { type Command, kubectl } from '../base/command.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 import { nodeOf } from '../cluster/components.ts';
 import { type ClusterFacts, itemsOf, targetOf } from './facts.ts';
 
@@ -38,10 +38,10 @@ export function describePodState({ status }: Pod): string {
  * Returns the command that shows the log of a pod. If the pod has no log or its node is unreachable, the command shows
  * the pod's status and Events instead.
  */
-export function toInspectCommand(pod: Pod, { nodes }: Pick<ClusterFacts, 'nodes'>): string {
+export function toInspectCommand(pod: Pod, { nodes }: Pick<ClusterFacts, 'nodes'>): Command {
   const node = itemsOf(nodes).find(({ metadata }) => metadata.name === nodeOf(pod));
   const isReadable = hasLogs(pod) && (node === undefined || !isUnreachable(node));
-  return isReadable ? logsOf(pod) : `${kubectlPrefix()} describe pod ${targetOf(pod)}`;
+  return isReadable ? logsOf(pod) : kubectl`describe pod ${targetOf(pod)}`;
 }
 
 /**
@@ -58,6 +58,6 @@ function hasLogs(pod: Pod): boolean {
 }
 
 /** Returns the `kubectl logs` command for a running pod. For any other pod, use {@link toInspectCommand}. */
-export function logsOf({ metadata }: Pod): string {
-  return `${kubectlPrefix()} logs -n ${metadata.namespace ?? ''} ${metadata.name} --all-containers --tail=50`;
+export function logsOf({ metadata }: Pod): Command {
+  return kubectl`logs -n ${metadata.namespace ?? ''} ${metadata.name} --all-containers --tail=50`;
 }

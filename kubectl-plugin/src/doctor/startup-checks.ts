@@ -3,10 +3,11 @@ import {
   parseNodeRuntime,
   VALIDATOR_SINCE,
 } from '@runtime-enforcer/api/platform/container-runtime';
+import { plugin } from '../base/command.ts';
+import { prose, type Prose } from '../base/prose.ts';
 import { AGENT_PLUGIN, pluginRequirement } from './required-plugins.ts';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { labelsOf, type Node, type Pod, textsOf } from '../base/kube-types.ts';
-import { pluginPrefix } from '../base/programs.ts';
 import { nodeOf } from '../cluster/components.ts';
 import { counted } from '../output/named.ts';
 import { aboutNode, type ClusterFacts, controllerFlag, type Finding, itemsOf, nameNodes } from './facts.ts';
@@ -77,7 +78,7 @@ function findEarlyStarts(facts: ClusterFacts): EarlyStarts | undefined {
 }
 
 /** Returns the short form of {@link startupLines} for the usual output, without what a note already says. */
-export function rebootLines(facts: ClusterFacts): readonly string[] {
+export function rebootLines(facts: ClusterFacts): readonly Prose[] {
   const coverage = findRebootCoverage(facts);
   const covered = coverage.get('covered')?.map(nodeOf);
   if (covered !== undefined)
@@ -85,7 +86,7 @@ export function rebootLines(facts: ClusterFacts): readonly string[] {
   if (coverage.size > 0 || findEarlyStarts(facts)?.isRequired !== false) return [];
   return [
     'After a node reboots, its pods can start before the agent, and run unchecked.',
-    `To see how to prevent that: ${pluginPrefix()} doctor -o wide`,
+    prose`To see how to prevent that: ${plugin`doctor -o wide`}`,
   ];
 }
 

@@ -8,6 +8,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../base/command.ts';
 import { activeCondition, isFinished, ownerOf, type Pod } from '../base/kube-types.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
@@ -25,7 +26,6 @@ import {
   type KnownWorkload,
   type NewPodDenial,
 } from './facts.ts';
-import { pluginPrefix } from '../base/programs.ts';
 import { ClusterReader } from '../cluster/cluster-reader.ts';
 import { EVERYTHING, readNamespace } from '../model/namespace-reader.ts';
 
@@ -68,7 +68,7 @@ function adviseOnMissing({ resource, object }: KnownWorkload, policy: string): C
     };
   // `unbind` is not suggested for a Job, because its pod template cannot be changed.
   if (resource.kind === 'Job') return { message: `${problem} Create the policy.` };
-  const repair = `${pluginPrefix()} unbind ${resource.singular}/${name} -n ${namespace}`;
+  const repair = plugin`unbind ${resource.singular}/${name} -n ${namespace}`;
   return { message: `${problem} Create the policy, or remove the policy label with this command:`, repair };
 }
 
@@ -117,7 +117,7 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
         {
           ...base,
           message: `${problem} ${remedy}`,
-          repair: `${pluginPrefix()} protect namespace ${namespace}`,
+          repair: plugin`protect namespace ${namespace}`,
         },
       ];
     }
@@ -133,7 +133,7 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
     const denials = facts.newPodDenials;
     if (denials?.ok === false) {
       const message = `${reason}, but the plugin could not check what would be denied in a new pod (${denials.why}). To check that again:`;
-      return [{ ...base, message, repair: `${pluginPrefix()} workloads -o wide -n ${namespace}` }];
+      return [{ ...base, message, repair: plugin`workloads -o wide -n ${namespace}` }];
     }
     return [{ ...base, message: reason, repair: { replacement, denial: denials?.value.get(subject) } }];
   });

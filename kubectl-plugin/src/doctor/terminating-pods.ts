@@ -4,8 +4,8 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath } from '@runtime-enforcer/kube/resource-path';
+import { kubectl } from '../base/command.ts';
 import { createdMsOf, isFinished, type Node, type Pod } from '../base/kube-types.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 import { isReady, isTerminating, nodeOf } from '../cluster/components.ts';
 import { PODS } from '../cluster/objects.ts';
 import { aboutNode, type ClusterFacts, type Finding } from './facts.ts';
@@ -63,7 +63,7 @@ export function checkTerminatingPods({ terminatingPods = [] }: ClusterFacts): re
         'After that time, or without a previous agent, a terminating pod can keep new pods from starting on the node, ' +
         'because the container runtime starts no pod while an agent is waiting to connect. ' +
         "Wait until the containers have stopped, which can take a pod's whole terminationGracePeriodSeconds. To see the node's pods:",
-      repair: `${kubectlPrefix()} get pods -A --field-selector spec.nodeName=${nodeName}`,
+      repair: kubectl`get pods -A --field-selector spec.nodeName=${nodeName}`,
     };
   });
 }

@@ -3,6 +3,7 @@
 
 import { describeUncheckedCause } from '@runtime-enforcer/api/status/workloads/unchecked-cause';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
+import { kubectl } from '../base/command.ts';
 import { groupsOf } from '../base/groups.ts';
 import type { Pod } from '../base/kube-types.ts';
 import { isReady, nodeOf } from '../cluster/components.ts';
@@ -12,7 +13,6 @@ import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
 import { standingsOf } from './progress.ts';
 import { findReportedPod } from './reported-pods.ts';
 import { logsOf } from './stalled-pods.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 
 const CHECK = 'unchecked-containers';
 
@@ -51,7 +51,7 @@ export function checkUncheckedContainers(facts: ClusterFacts): readonly Finding[
   const message =
     `The node's agent was not running at the start of ${nameContainers(unseen)}. ` +
     'Until the agent is back, any program may be able to start in the affected containers. To see why the agent is not running:';
-  const repair = `${kubectlPrefix()} describe pod ${targetOf(first.agent)}`;
+  const repair = kubectl`describe pod ${targetOf(first.agent)}`;
   return [...findings, { check: CHECK, severity: 'warning', subject: subjectOf(unseen), message, repair }];
 }
 

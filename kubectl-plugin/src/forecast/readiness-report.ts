@@ -3,11 +3,11 @@
 import type { Readiness, ReadinessCause } from './readiness.ts';
 import type { ReadinessStep } from './readiness-step.ts';
 import { formatAge } from '../base/duration.ts';
-import type { Paragraph } from '../output/paragraphs.ts';
+import type { PrintedMessage } from '../output/paragraphs.ts';
 
 export interface ListedStep {
   readonly kind: ReadinessStep['kind'];
-  readonly advice: readonly Paragraph[];
+  readonly advice: readonly PrintedMessage[];
 }
 
 export interface ListedReadiness {

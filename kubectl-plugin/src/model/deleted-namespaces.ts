@@ -3,7 +3,7 @@
 import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
-import { pluginPrefix } from '../base/programs.ts';
+import { type Command, plugin } from '../base/command.ts';
 
 export interface LeftoverExceptions {
   readonly policy: string;
@@ -12,7 +12,7 @@ export interface LeftoverExceptions {
    */
   readonly message: string;
   /** The command that removes these exceptions. */
-  readonly command: string;
+  readonly command: Command;
 }
 
 /**
@@ -35,7 +35,7 @@ export function findLeftoverExceptions(
     leftovers.push({
       policy: metadata.name,
       message: `namespace ${namespace} does not exist, and a new one of that name would leave ${[...names].join(', ')} waiting in monitor mode`,
-      command: `${pluginPrefix()} policy protect cwp/${metadata.name} -n ${namespace}`,
+      command: plugin`policy protect cwp/${metadata.name} -n ${namespace}`,
     });
   }
   return leftovers;

@@ -6,6 +6,8 @@ import {
   type WorkloadReference,
 } from '@runtime-enforcer/api/resources/workload';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { plugin } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { isFinished, type Pod } from '../base/kube-types.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
@@ -23,7 +25,6 @@ import {
 } from '../cluster/workloads.ts';
 import { toWorkloadObject } from './workload-pods.ts';
 import { PODS_AND_OBJECTS, readNamespace, readNamespaces } from './namespace-reader.ts';
-import { pluginPrefix } from '../base/programs.ts';
 import type { Namespace } from './namespace.ts';
 
 /** A pod or a pod template, with its workload. */
@@ -118,7 +119,7 @@ export function workloadNotFound({ kind, name }: WorkloadReference, namespace: s
   if (builtIn !== undefined) return notFound(builtIn, { namespace, name });
   return new PluginError(
     `${kind.toLowerCase()} ${quote(name)} not found in namespace ${quote(namespace)}`,
-    `list the workloads with: ${pluginPrefix()} workloads -n ${namespace}`,
+    prose`list the workloads with: ${plugin`workloads -n ${namespace}`}`,
   );
 }
 

@@ -1,4 +1,6 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { Command } from '../base/command.ts';
+import { type Prose, prose } from '../base/prose.ts';
 import { currentClusterOptions } from '../base/programs.ts';
 
 /** Names an object for a message, as in `WorkloadPolicy "web" in namespace "shop"`. */
@@ -22,9 +24,12 @@ const SHOWN_NAMES = 5;
  * Joins names for a message, and shortens a long list, as in `a, b, c, d, e and 7 more (see "workloads -A")`.
  * @param listing the plugin command that shows all names. Without it, the list is never shortened.
  */
-export function shortList(names: readonly string[], listing?: string): string {
+export function shortList(names: readonly string[], listing?: string): string;
+export function shortList(names: readonly string[], listing: Command): Prose;
+export function shortList(names: readonly string[], listing?: string | Command): Prose {
   const more = names.length - SHOWN_NAMES;
   if (more <= 0 || listing === undefined) return names.join(', ');
-  const command = [listing, ...currentClusterOptions().kubectl].join(' ');
-  return `${names.slice(0, SHOWN_NAMES).join(', ')} and ${more} more (see "${command}")`;
+  const command =
+    typeof listing === 'string' ? [listing, ...currentClusterOptions().kubectl].join(' ') : listing.short();
+  return prose`${names.slice(0, SHOWN_NAMES).join(', ')} and ${more} more (see "${command}")`;
 }

@@ -1,15 +1,24 @@
 // This file formats advice as sentences, each followed by its commands. The browser page loads this file too.
-import { indentLine, type Line, toCommandLine } from '../base/line.ts';
+import { distinct, formatProse, prose, toKey } from '../base/prose.ts';
+import { groupsOf } from '../base/groups.ts';
+import { indentLine, type Line, type Message, toCommandLine } from '../base/line.ts';
 
-/** A sentence, and the commands that it introduces. Neither is escaped. */
-export interface Paragraph {
+export type Paragraph = Message;
+
+export interface Branch<Advice = Message> {
+  readonly title: string;
+  readonly advice: readonly Advice[];
+}
+
+/** A message as JSON and the browser page have it. */
+export interface PrintedMessage {
   readonly text: string;
   readonly commands?: readonly string[];
 }
 
-export interface Branch {
-  readonly title: string;
-  readonly advice: readonly Paragraph[];
+export function toPrintedMessage({ text, commands }: Message): PrintedMessage {
+  if (commands === undefined) return { text: formatProse(text) };
+  return { text: formatProse(text), commands: commands.map((each) => formatProse(each)) };
 }
 
 export const ATTACK_TITLE = 'If this is an attack';
@@ -17,10 +26,10 @@ export const NEED_TITLE = 'If the workload needs it';
 
 /** Merges paragraphs that have the same sentence into one paragraph with all their commands. */
 export function joinEqualParagraphs(paragraphs: readonly Paragraph[]): Paragraph[] {
-  return Array.from(
-    Map.groupBy(paragraphs, ({ text }) => text),
-    ([text, equal]) => ({ text, commands: [...new Set(equal.flatMap(({ commands = [] }) => commands))] }),
-  );
+  return groupsOf(paragraphs, ({ text }) => toKey(text)).map((equal) => ({
+    text: equal[0].text,
+    commands: distinct(equal.flatMap(({ commands = [] }) => commands)),
+  }));
 }
 
 /**
@@ -40,7 +49,7 @@ export function formatCompactParagraphs(paragraphs: readonly Paragraph[]): Line[
     const [command, ...others] = each.commands ?? [];
     return command === undefined || others.length > 0
       ? formatParagraphs([each])
-      : [{ text: each.text, command }];
+      : [{ text: prose`${each.text} ${command}` }];
   });
 }
 

@@ -2,6 +2,7 @@
 // that reads `--dry-run`, `--yes` and `--timeout`.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { prose, toKey } from '../base/prose.ts';
 import { escapeLine, escapeProse, type Line, toPlainText } from '../base/line.ts';
 import { parseDuration } from '../base/duration.ts';
 import { reportError } from '../base/error-text.ts';
@@ -130,13 +131,15 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
   note(terminal, plan.closingNotes);
   if (plan.harm) {
     const [, ...details] = reportError(plan.harm).lines;
-    note(terminal, [{ warning: `without --dry-run, this command fails: ${plan.harm.message}`, details }]);
+    note(terminal, [
+      { warning: prose`without --dry-run, this command fails: ${plan.harm.problem}`, details },
+    ]);
   }
   const { exitCode = EXIT_OK } = plan;
   const shortfall = await plan.findShortfall?.();
   if (shortfall === undefined) return exitCode;
   const { problem, details } = shortfall;
-  note(terminal, isReal ? [`error: ${problem}`, ...details] : [{ warning: problem, details }]);
+  note(terminal, isReal ? [prose`error: ${problem}`, ...details] : [{ warning: problem, details }]);
   return isReal && exitCode === EXIT_OK ? EXIT_ERROR : exitCode;
 }
 
@@ -161,7 +164,7 @@ async function takeSteps(
       if (response === SKIPPED) continue;
       step.show?.(response);
       const { done, would } = step;
-      print(terminal, isReal ? done : (would ?? done?.map((line) => `${line} (${dryRun} dry run)`)));
+      print(terminal, isReal ? done : (would ?? done?.map((line) => prose`${line} (${dryRun} dry run)`)));
     }
   }
 }
@@ -204,9 +207,9 @@ async function wait(terminal: Terminal, { check }: Wait, timeout: string): Promi
     const progress = await check(attempt);
     if ('done' in progress || attempt.isLast) note(terminal, progress.notes);
     if ('done' in progress) return progress.done;
-    if (progress.pending !== shown && (attempt.isLast || attempt.waitedMs >= QUIET_MS)) {
-      shown = progress.pending;
-      note(terminal, [`Waiting: ${shown}.`]);
+    if (toKey(progress.pending) !== shown && (attempt.isLast || attempt.waitedMs >= QUIET_MS)) {
+      shown = toKey(progress.pending);
+      note(terminal, [prose`Waiting: ${progress.pending}.`]);
     }
     if (attempt.isLast) throw progress.timeout;
     return undefined;
@@ -224,11 +227,10 @@ function note(terminal: Terminal, notes: readonly Note[] = []): void {
 
 function escapeNote(given: Note): Note {
   if (!isWarning(given)) return escapeLine(given);
-  const { warning, command, details = [] } = given;
+  const { warning, details = [] } = given;
   return {
     ...given,
     warning: escapeProse(warning),
-    command: command && escapeUnprintable(command),
     details: details.map(escapeLine),
   };
 }

@@ -1,10 +1,10 @@
 // A command that changes policies, proposals or workloads works in two phases. It first reads the cluster and describes
 // the intended changes as a Plan. Then apply-plan.ts carries out that plan.
 import { toError } from '@runtime-enforcer/api/base/errors';
-import { type Line, type Sentence, toPlainText } from '../base/line.ts';
+import type { Line } from '../base/line.ts';
 import type { ExitCode } from '../base/exit-code.ts';
 import type { PluginError } from '../base/plugin-error.ts';
-import { isProse, type Prose } from '../base/prose.ts';
+import { distinct, type Prose } from '../base/prose.ts';
 import type { Attempt } from '../base/poll.ts';
 import type { Note, Terminal, Warning } from '../base/terminal.ts';
 
@@ -55,7 +55,7 @@ export interface Plan {
 
 /** Says why a command has not achieved its purpose, and what the user can do. */
 export interface Shortfall {
-  readonly problem: string;
+  readonly problem: Prose;
   readonly details: readonly Line[];
 }
 
@@ -72,12 +72,12 @@ export interface Write {
    * a request.
    */
   readonly isDependent?: boolean;
-  readonly done?: readonly string[];
+  readonly done?: readonly Prose[];
   /**
    * The lines that report this write in a dry run. By default, a dry run prints the lines in `done`, and adds a suffix
    * such as "(server dry run)".
    */
-  readonly would?: readonly string[];
+  readonly would?: readonly Prose[];
   /** Prints the server's response, which is undefined if no request was sent. */
   readonly show?: (response: unknown) => void;
 }
@@ -101,7 +101,7 @@ export interface Wait {
  */
 export type Progress = { readonly notes?: readonly Note[] } & (
   | { readonly done: readonly Line[] }
-  | { readonly pending: string; readonly timeout: PluginError }
+  | { readonly pending: Prose; readonly timeout: PluginError }
 );
 
 /**
@@ -119,7 +119,7 @@ export interface Task {
   readonly title: string;
   readonly steps: () => Promise<readonly PlanStep[]>;
   readonly done?: () => string;
-  readonly remedy: string;
+  readonly remedy: Prose;
 }
 
 export const CONTINUE = ['Continue?'] as const;
@@ -130,7 +130,7 @@ export function reporting(done: string, would: string, what: string): Pick<Write
 }
 
 /** Returns a step that only prints these lines, both in a real run and in a dry run. */
-export function saying(...lines: readonly string[]): Write {
+export function saying(...lines: readonly Prose[]): Write {
   return { done: lines, would: lines };
 }
 
@@ -145,9 +145,6 @@ export function tryingAll(writes: readonly Write[]): PlanStep[] {
   return [...attempts, { findFailure: () => (errors.length > 0 ? toError(errors[0]) : undefined) }];
 }
 
-export function toWarnings(texts: Iterable<Prose | Sentence>): Warning[] {
-  const distinct = new Map(Array.from(texts, (each) => [toPlainText(each), each]));
-  return Array.from(distinct.values(), (each) =>
-    isProse(each) ? { warning: each } : { warning: each.text, command: each.command },
-  );
+export function toWarnings(texts: Iterable<Prose>): Warning[] {
+  return distinct([...texts]).map((warning) => ({ warning }));
 }

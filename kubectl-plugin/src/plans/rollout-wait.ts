@@ -4,9 +4,10 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
+import { kubectl, plugin } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { type Event, labelsOf, type Pod, textsOf, type Workload } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { kubectlPrefix } from '../base/programs.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { ignoreForbidden, listObjects, objectAt, PODS } from '../cluster/objects.ts';
 import { templatePolicy, type WorkloadName, type WorkloadResource } from '../cluster/workloads.ts';
@@ -36,7 +37,7 @@ export function awaitPods(
   policy: string | undefined,
 ): Wait {
   const { namespace, title, get } = objectAt(connection, resource, name);
-  const remedy = `the pod template is changed, so Kubernetes continues the rollout. To follow it: ${kubectlPrefix()} rollout status ${resource.singular}/${name} -n ${namespace}`;
+  const remedy = prose`the pod template is changed, so Kubernetes continues the rollout. To follow it: ${kubectl`rollout status ${resource.singular}/${name} -n ${namespace}`}`;
   const timedOut = `${title}: timed out waiting for the rollout`;
   const timeout = new PluginError(timedOut, remedy);
   const explain = async (message: string, object: Workload): Promise<PluginError> => {
@@ -124,16 +125,16 @@ function describeFinishedRollout(
   }: { readonly title: string; readonly total: number; readonly policy: string | undefined },
   others: readonly string[],
 ): Progress {
-  const names = shortList(others, 'status --pods');
+  const names = shortList(others, plugin`status --pods`);
   if (others.length > 0 && policy !== undefined) {
-    const pending = `these pods do not name policy ${quote(policy)}: ${names}`;
+    const pending = prose`these pods do not name policy ${quote(policy)}: ${names}`;
     const advice =
       'delete those pods. If the new pods lack the policy label too, find the admission webhook that changes the label';
-    return { pending, timeout: new PluginError(`${title}: ${pending}`, advice) };
+    return { pending, timeout: new PluginError(prose`${title}: ${pending}`, advice) };
   }
   let result = `all ${total} pods are new`;
   if (total === 0) result = 'it has no pods';
   if (total === 1) result = 'its pod is new';
-  const warning = `these pods still name a policy: ${names}. If a policy of the workload has spec.binding.autoBind, every new pod gets the policy label again.`;
+  const warning = prose`these pods still name a policy: ${names}. If a policy of the workload has spec.binding.autoBind, every new pod gets the policy label again.`;
   return { notes: others.length > 0 ? [{ warning }] : [], done: [`${title}: ${result}.`] };
 }

@@ -10,6 +10,8 @@ import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workl
 import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { listLateNodes } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
+import { kubectl, plugin } from '../base/command.ts';
+import { type Prose, prose } from '../base/prose.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Warning } from '../base/terminal.ts';
 import type { Connection } from '../cluster/connection.ts';
@@ -27,13 +29,12 @@ import { fetchPodCounts, listCopies } from '../model/protection-facts.ts';
 import { areCopiesInForce, type Coverage, isInForce } from './late-nodes.ts';
 import { findCurrentCopies } from './policy-copies.ts';
 import type { Wait } from './plan.ts';
-import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 /** Returns the error for a wait that timed out on the controller. It advises the user to run `doctor`. */
-export function createControllerTimeout(message: string): PluginError {
+export function createControllerTimeout(message: Prose): PluginError {
   return new PluginError(
     message,
-    `this step needs the controller of Runtime Enforcer. To check the controller: ${pluginPrefix()} doctor`,
+    prose`this step needs the controller of Runtime Enforcer. To check the controller: ${plugin`doctor`}`,
   );
 }
 
@@ -64,7 +65,7 @@ export function awaitPolicy(
   { client, namespace, name, title, get }: ObjectHandle,
   { change, isQuiet = false, ...coverage }: AwaitedChange = {},
 ): Wait {
-  const remedy = `to see which nodes have not loaded the policy, and why: ${pluginPrefix()} policy show ${name} -n ${namespace}`;
+  const remedy = prose`to see which nodes have not loaded the policy, and why: ${plugin`policy show ${name} -n ${namespace}`}`;
   const timeout = new PluginError(
     `${title} was changed, but the change is not in force on all nodes yet`,
     remedy,
@@ -148,7 +149,7 @@ export function awaitClusterPolicy({ client, name, title, get }: ObjectHandle, c
         pending: `the policy is ready in ${readyNamespaces} of ${counted(total, 'namespace')}`,
         timeout: new PluginError(
           message,
-          `to see which namespaces are not ready, and why: ${kubectlPrefix()} describe clusterworkloadpolicy ${name}`,
+          prose`to see which namespaces are not ready, and why: ${kubectl`describe clusterworkloadpolicy ${name}`}`,
         ),
       };
     },
@@ -199,10 +200,10 @@ async function listManagedStatuses(client: Connection['client'], name: string) {
 /**
  * Returns a line that names the namespaces with pods on nodes where no agent can run, so the policy is not enforced.
  */
-function describeExcludedPods(statuses: ReadonlyMap<string, WorkloadPolicyStatus>): readonly string[] {
+function describeExcludedPods(statuses: ReadonlyMap<string, WorkloadPolicyStatus>): readonly Prose[] {
   const namespaces = [...statuses.keys()].filter((each) => statuses.get(each)?.excludedNodes !== undefined);
   if (namespaces.length === 0) return [];
   return [
-    `The policy is not enforced for some pods in ${shortList(namespaces, 'workloads -A')}, because no agent runs on their nodes.`,
+    prose`The policy is not enforced for some pods in ${shortList(namespaces, plugin`workloads -A`)}, because no agent runs on their nodes.`,
   ];
 }

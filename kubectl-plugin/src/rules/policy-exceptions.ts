@@ -18,6 +18,8 @@ import {
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import { plugin } from '../base/command.ts';
+import { prose } from '../base/prose.ts';
 import { PluginError, validValue } from '../base/plugin-error.ts';
 import {
   anyPolicyOf,
@@ -29,7 +31,6 @@ import {
 } from '../cluster/objects.ts';
 import type { RuleChange } from './rule-edits.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
-import { pluginPrefix } from '../base/programs.ts';
 
 /** Returns the advice for a policy that has too many exceptions. `namespace` is undefined for a cluster policy. */
 export function adviseOnRoom(namespace: string | undefined): string {
@@ -141,7 +142,7 @@ function withExceptionsStored(
   if (temporary.length > MAX_EXCEPTIONS || Buffer.byteLength(stored?.text ?? '') > MAX_TEMPORARY_BYTES)
     throw new PluginError(
       `policy ${quote(object.metadata.name)} has no room for more temporary exceptions: the limits are ${MAX_EXCEPTIONS} entries and ${MAX_TEMPORARY_BYTES} bytes`,
-      `end some temporary exceptions with --for 0, or switch a whole namespace to monitor mode instead of its single workloads. "unprotect --mode monitor" also works, because it adds no exception. To list the exceptions: ${pluginPrefix()} policy exceptions -A`,
+      prose`end some temporary exceptions with --for 0, or switch a whole namespace to monitor mode instead of its single workloads. "unprotect --mode monitor" also works, because it adds no exception. To list the exceptions: ${plugin`policy exceptions -A`}`,
     );
   return { ...edited, metadata: withStoredExceptions(edited.metadata, stored) };
 }

@@ -3,6 +3,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { coversProposal } from '@runtime-enforcer/api/learning/covered-proposal';
 import { type ContainerCoverage, learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
+import { kubectl, plugin } from '../../base/command.ts';
+import { prose, type Prose } from '../../base/prose.ts';
 import { type ReviewedPattern, reviewPatterns } from '../../review/pattern-review.ts';
 import {
   promote,
@@ -45,14 +47,12 @@ import {
 } from '../../cluster/objects.ts';
 import { readProposalWorkload } from '../../cluster/proposal-workload.ts';
 import { counted, named } from '../../output/named.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { findBindingStep, OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
 import { type Amendments, coverageNotes, hasVaried } from '../../views/proposals/proposal-findings.ts';
 import { findUnusualPaths } from '../../review/unusual-paths.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import { refuseUnseenStart } from '../rules/entrypoint-refusal.ts';
 import type { Note } from '../../base/terminal.ts';
-import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 /**
  * When a promotion is repeated, the proposal still shows the error of the previous attempt. The command ignores that
@@ -96,7 +96,7 @@ export async function planPromotion(
     if (current !== undefined && !coversProposal(made, current)) {
       throw new PluginError(
         `${named('WorkloadPolicy', policyOf(made).metadata)} already exists, and lacks programs that the proposal lists`,
-        `add the programs that are needed with "policy allow". To list them: ${pluginPrefix()} policy diff ${made.metadata.name} ${name} -n ${namespace}`,
+        prose`add the programs that are needed with "policy allow". To list them: ${plugin`policy diff ${made.metadata.name} ${name} -n ${namespace}`}`,
       );
     }
     verify(policyOf(made), promotion);
@@ -209,17 +209,18 @@ function strengthen(object: KubeObject, promotion: PreparedPromotion) {
   const { title, mode, podSpec, restricts, deniesDrift } = promotion;
   const result = strengthenProposal(proposalOf(object), podSpec, { restricts, deniesDrift });
   if (!result.ok) {
-    throw new PluginError(
-      `${title} cannot be restricted: ${result.problems.join('; ')}`,
-      'to promote the proposal without rules on callers and arguments, leave out --restrict',
-      { remedyOnPage: 'To promote the proposal without rules on callers and arguments, uncheck "Restrict".' },
-    );
+    throw new PluginError(`${title} cannot be restricted: ${result.problems.join('; ')}`, {
+      text: 'to promote the proposal without rules on callers and arguments, leave out --restrict',
+      onPage: 'To promote the proposal without rules on callers and arguments, uncheck "Restrict".',
+    });
   }
   if (result.denials.length > 0 && mode === 'protect' && promotion.insists !== true) {
     throw new PluginError(
       `the policy of ${title} would deny something that ran during learning: ${result.denials.join('; ')}`,
-      'promote the proposal with --mode monitor and resolve the violations first, or add --yes to accept these denials',
-      { remedyOnPage: 'Choose "Promote to monitor" instead, and resolve the violations first.' },
+      {
+        text: 'promote the proposal with --mode monitor and resolve the violations first, or add --yes to accept these denials',
+        onPage: 'Choose "Promote to monitor" instead, and resolve the violations first.',
+      },
     );
   }
   const rulesByContainer = Object.fromEntries(result.proposal.spec.rulesByContainer);
@@ -255,13 +256,13 @@ function reviewLearning(
  * Returns a line that points to `proposal review` if the review has warnings. Only a dry run prints it, because a real
  * promotion deletes the proposal.
  */
-function describeReview(proposal: WorkloadPolicyProposal): readonly string[] {
+function describeReview(proposal: WorkloadPolicyProposal): readonly Prose[] {
   const { name, namespace } = proposal.metadata;
   const { warnings, paths } = reviewProposal(proposal);
   if (warnings === 0) return [];
-  const command = `${pluginPrefix()} proposal review ${name} -n ${namespace}`;
+  const command = plugin`proposal review ${name} -n ${namespace}`;
   return [
-    `The review has a warning for ${warnings} of ${counted(paths.length, 'path')}. To see the warnings: ${command}`,
+    prose`The review has a warning for ${warnings} of ${counted(paths.length, 'path')}. To see the warnings: ${command}`,
   ];
 }
 
@@ -270,10 +271,11 @@ function describeUnusualPaths(
   proposal: WorkloadPolicyProposal,
   { metadata }: WorkloadPolicy,
 ): readonly Line[] {
-  return Array.from(findUnusualPaths(proposal), ([container, paths]) => ({
-    text: `Container ${container} may start ${paths.join(', ')}. To remove a path that the container does not need:`,
-    command: `${pluginPrefix()} policy set ${metadata.name} ${shellWord(container)} allowed-=PATH -n ${metadata.namespace}`,
-  }));
+  return Array.from(
+    findUnusualPaths(proposal),
+    ([container, paths]) =>
+      prose`Container ${container} may start ${paths.join(', ')}. To remove a path that the container does not need: ${plugin`policy set ${metadata.name} ${container} allowed-=PATH -n ${metadata.namespace}`}`,
+  );
 }
 
 /**
@@ -284,7 +286,7 @@ function describeNextStep(
   proposal: WorkloadPolicyProposal,
   { metadata, spec }: WorkloadPolicy,
   tool: string | undefined,
-): readonly string[] {
+): readonly Prose[] {
   const workload = proposalWorkload(proposal);
   if (spec.binding.autoBind)
     return ['Next, restart the workload, because only its new pods are bound to the policy.'];
@@ -293,14 +295,14 @@ function describeNextStep(
     return [`Next, create the workload again with the pod label ${POLICY_LABEL}=${metadata.name}.`];
   const operand = `${workload.kind.toLowerCase()}/${workload.name}`;
   const { command, inGit } = findBindingStep({ operand, tool }, metadata);
-  const typed = `${pluginPrefix()} ${command.map(shellWord).join(' ')}`;
-  if (inGit === undefined) return [`Next, bind the workload: ${typed}`];
+  const typed = plugin`${command}`;
+  if (inGit === undefined) return [prose`Next, bind the workload: ${typed}`];
   const { name, namespace } = metadata;
   const handover = toHandoverCommand({ metadata: { name, namespace } });
   return [
     `${inGit}.`,
-    `After the first sync, hand the policy over, so that a container or a setting that you remove in git is also removed in the cluster: ${handover}`,
-    `Next, print the policy: ${typed}`,
+    prose`After the first sync, hand the policy over, so that a container or a setting that you remove in git is also removed in the cluster: ${handover}`,
+    prose`Next, print the policy: ${typed}`,
   ];
 }
 
@@ -322,12 +324,12 @@ function awaitPromotion(connection: Connection, promotion: Promotion, before: st
       if (failure !== undefined && (failure !== before || isLast || waitedMs >= RETRY_MS)) {
         throw new PluginError(
           `policy promotion failed: ${failure}`,
-          `to see the events of the proposal: ${kubectlPrefix()} describe wpp ${name} -n ${namespace}`,
+          prose`to see the events of the proposal: ${kubectl`describe wpp ${name} -n ${namespace}`}`,
         );
       }
       const timeout = new PluginError(
         'policy promotion did not complete successfully: timed out waiting for the WorkloadPolicy',
-        `the proposal keeps its promote label, so the controller can still promote it. Check that the controller is running: ${pluginPrefix()} doctor`,
+        prose`the proposal keeps its promote label, so the controller can still promote it. Check that the controller is running: ${plugin`doctor`}`,
       );
       return { pending: `the controller has not created WorkloadPolicy ${quote(name)} yet`, timeout };
     },
@@ -366,22 +368,22 @@ function findOverwritable({ spec }: WorkloadPolicy): string | undefined {
 function verify(policy: WorkloadPolicy, { mode, restricts, deniesDrift }: Promotion): void {
   const { metadata, spec } = policy;
   const title = named('WorkloadPolicy', metadata);
-  const where = `-n ${metadata.namespace}`;
+  const where = ['-n', metadata.namespace];
   if (mode !== undefined && mode !== spec.mode)
     throw new PluginError(
       `the proposal was already promoted, and ${title} is in "${spec.mode}" mode`,
-      `to change the mode: ${pluginPrefix()} policy ${mode} ${metadata.name} ${where}`,
+      prose`to change the mode: ${plugin`policy ${mode} ${metadata.name} ${where}`}`,
     );
   if (restricts && !spec.rulesByContainer.values().some(({ executables }) => hasConditions(executables))) {
     const workload = spec.binding.workload ?? workloadOfProposal(metadata.name);
-    const operand = workload && shellWord(`${workload.kind.toLowerCase()}/${workload.name}`);
+    const operand = workload && `${workload.kind.toLowerCase()}/${workload.name}`;
     const remedy =
-      operand && `to restrict the policy now: ${pluginPrefix()} protect ${operand} --restrict ${where}`;
+      operand && prose`to restrict the policy now: ${plugin`protect ${operand} --restrict ${where}`}`;
     throw new PluginError(`${title} was already promoted without --restrict`, remedy);
   }
   const container = deniesDrift ? findOverwritable(policy) : undefined;
   if (container !== undefined) {
-    const remedy = `to add the setting now: ${pluginPrefix()} policy set ${metadata.name} ${container} drift=Deny ${where}`;
+    const remedy = prose`to add the setting now: ${plugin`policy set ${metadata.name} ${container} drift=Deny ${where}`}`;
     throw new PluginError(`${title} was already promoted without drift: Deny`, remedy);
   }
 }

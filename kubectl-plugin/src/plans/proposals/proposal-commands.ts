@@ -9,11 +9,12 @@ import { MAX_SAMPLED_COMMAND_BYTES, MAX_SAMPLED_COMMANDS } from '@runtime-enforc
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../../base/command.ts';
+import { prose } from '../../base/prose.ts';
 import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { objectAt, proposalOf, PROPOSALS, withReadStatus } from '../../cluster/objects.ts';
 import { parseChange } from '../../rules/setting-text.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting } from '../plan.ts';
 
 /** The most arguments that `--command` accepts. The longest form that learning records is `sh -c -- COMMAND`. */
@@ -67,7 +68,7 @@ export async function planChosenCommands(
   ) {
     throw new PluginError(
       `in ${title}, the application of container ${quote(container)} has not started ${path}`,
-      `to see the caller of each program: ${pluginPrefix()} proposal review ${name} -n ${namespace} -o wide`,
+      prose`to see the caller of each program: ${plugin`proposal review ${name} -n ${namespace} -o wide`}`,
     );
   }
   function change(object: KubeObject): KubeObject {

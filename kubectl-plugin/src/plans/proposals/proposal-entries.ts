@@ -9,16 +9,15 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../../base/command.ts';
+import { type Prose, prose } from '../../base/prose.ts';
 import { parseExecutableArgument, parsePatternArgument } from '../../base/executable-argument.ts';
-import type { Sentence } from '../../base/line.ts';
 import { PluginError } from '../../base/plugin-error.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { objectAt, proposalOf, PROPOSALS, withReadStatus } from '../../cluster/objects.ts';
 import { findUnused } from '../../cluster/proposal-workload.ts';
 import { counted } from '../../output/named.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { changeWarnings, type EditedObject, editProposal, toRemoval } from '../../rules/rule-edits.ts';
 import { type Plan, reporting, saying, type Shortfall, toWarnings } from '../plan.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
@@ -83,16 +82,15 @@ function describeUnlisted(
   container: string,
   entries: Settings,
   after: RulesByContainer,
-): { readonly warnings: readonly Sentence[]; readonly shortfall: Shortfall | undefined } {
+): { readonly warnings: readonly Prose[]; readonly shortfall: Shortfall | undefined } {
   const { rest } = splitSettings(entries, spec.rulesByContainer.get(container)?.executables);
   const remaining = after.get(container)?.executables.allowed ?? [];
-  const command = (...words: readonly string[]) =>
-    `${pluginPrefix()} proposal ${words.map(shellWord).join(' ')} -n ${metadata.namespace}`;
-  const deny = (paths: readonly ExecutablePath[]) => command('deny', metadata.name, container, ...paths);
-  const review = command('review', metadata.name);
+  const deny = (paths: readonly ExecutablePath[]) =>
+    plugin`proposal deny ${metadata.name} ${container} ${paths} -n ${metadata.namespace}`;
+  const review = plugin`proposal review ${metadata.name} -n ${metadata.namespace}`;
   const cause = `was not removed, because the proposal does not list it for container ${container}.`;
 
-  const warnings: Sentence[] = [];
+  const warnings: Prose[] = [];
   const missed = new Map<ExecutablePath, ExecutablePath[]>();
   for (const path of rest.allowed ?? []) {
     // Learning records only resolved paths. So an observed path is no link, and an earlier command has removed it.
@@ -103,18 +101,13 @@ function describeUnlisted(
     // If a pattern or another rule allows the path, `changeWarnings` already says what to do.
     const isExplained = [...changeWarnings(toRemoval(container, path), after)].length > 0;
     if (targets.length > 0) missed.set(path, targets);
-    else if (!isExplained)
-      warnings.push({ text: `${path} ${cause} To see the listed programs:`, command: review });
+    else if (!isExplained) warnings.push(prose`${path} ${cause} To see the listed programs: ${review}`);
   }
   for (const pattern of rest.allowedPatterns ?? []) {
     const text = `the pattern ${pattern} ${cause}`;
     const matched = remaining.filter((path) => findPattern([pattern], lookedUpInVolume(path).path));
-    if (matched.length === 0) warnings.push({ text: `${text} To see the listed programs:`, command: review });
-    else
-      warnings.push({
-        text: `${text} To remove the listed paths that match the pattern:`,
-        command: deny(matched),
-      });
+    if (matched.length === 0) warnings.push(prose`${text} To see the listed programs: ${review}`);
+    else warnings.push(prose`${text} To remove the listed paths that match the pattern: ${deny(matched)}`);
   }
   if (missed.size === 0) return { warnings, shortfall: undefined };
   const targets = [...new Set([...missed.values()].flat())];

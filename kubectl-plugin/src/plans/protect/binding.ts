@@ -14,9 +14,10 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { kubectl, plugin } from '../../base/command.ts';
+import { joinProse, prose, type Prose } from '../../base/prose.ts';
 import { labelsOf, type Pod, type PodTemplate, type Workload } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
-import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { getPolicy, ignoreForbidden, objectAt } from '../../cluster/objects.ts';
 import {
@@ -66,7 +67,7 @@ export async function planBinding(
   if (template.spec?.containers === undefined) {
     throw new PluginError(
       `${title} has no pod template in spec.template, so the plugin cannot change the policy label of its pods`,
-      describeOperatorWays(namespace, policy).join('\n'),
+      joinProse(describeOperatorWays(namespace, policy), '\n'),
     );
   }
   const before = templatePolicy(object, resource);
@@ -94,7 +95,7 @@ export async function planBinding(
   }
   checkSelector(title, resource, object, policy);
   const wanted = policy === undefined ? undefined : await getPolicy(connection, policy);
-  const warnings = [...autoBindWarnings];
+  const warnings: Prose[] = [...autoBindWarnings];
   let policies = listed ?? (wanted ? [wanted] : []);
   if (listed === undefined)
     warnings.push(
@@ -110,8 +111,8 @@ export async function planBinding(
   const containers = [...next.auxiliary, ...next.main];
   const keeper = findKeeper(object);
   if (keeper && wanted !== undefined) {
-    const ways = describeOperatorWays(namespace, policy).join(' ');
-    warnings.push(`${keeper} owns this workload and may remove the label again. ${ways}`);
+    const ways = joinProse(describeOperatorWays(namespace, policy), ' ');
+    warnings.push(prose`${keeper} owns this workload and may remove the label again. ${ways}`);
   } else if (!WORKLOADS.includes(resource)) {
     warnings.push(
       `make sure that the operator of ${resource.kind} replaces the pods when a label of the pod template changes. ${OPERATOR_LABEL_DANGER}`,
@@ -179,18 +180,18 @@ function withoutRules(policy: WorkloadPolicy): WorkloadPolicy {
 }
 
 /** Returns advice on how to bind or unbind pods that an operator creates, without relabelling a running pod. */
-function describeOperatorWays(namespace: string, policy: string | undefined): readonly string[] {
+function describeOperatorWays(namespace: string, policy: string | undefined): readonly Prose[] {
   const warning = `Do not change the label ${POLICY_LABEL} in the operator's resource while its pods run. ${OPERATOR_LABEL_DANGER}`;
   if (policy === undefined) {
     return [
       warning,
-      `If the policy has spec.binding.autoBind, remove that field, and then let the operator replace the pods. To stop denials without replacing a pod: ${pluginPrefix()} policy monitor POLICY -n ${namespace}`,
+      prose`If the policy has spec.binding.autoBind, remove that field, and then let the operator replace the pods. To stop denials without replacing a pod: ${plugin`policy monitor POLICY -n ${namespace}`}`,
     ];
   }
   return [
     warning,
     "Instead, set spec.binding.autoBind in the policy, and then let the operator replace the pods. A custom kind must be listed in the chart's value workloadKinds for that.",
-    `If the cluster has no automatic binding, use a policy that needs no label: ${pluginPrefix()} protect namespace ${namespace}`,
+    prose`If the cluster has no automatic binding, use a policy that needs no label: ${plugin`protect namespace ${namespace}`}`,
   ];
 }
 
@@ -205,8 +206,7 @@ function checkSelector(
   const { name, namespace = '' } = object.metadata;
   throw new PluginError(
     `the policy label of ${title} cannot be changed, because the label is also in spec.selector, which Kubernetes does not let you change`,
-    `Take the label ${POLICY_LABEL} out of the selector in the manifest. With Kustomize, commonLabels puts it there.\n` +
-      `Then delete the ${resource.kind} without its pods, and apply the manifest again: ${kubectlPrefix()} delete ${resource.singular}/${name} --cascade=orphan -n ${namespace}`,
+    prose`Take the label ${POLICY_LABEL} out of the selector in the manifest. With Kustomize, commonLabels puts it there.\nThen delete the ${resource.kind} without its pods, and apply the manifest again: ${kubectl`delete ${resource.singular}/${name} --cascade=orphan -n ${namespace}`}`,
   );
 }
 

@@ -10,6 +10,7 @@ import {
 import { MAX_EXCEPTIONS, type PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { lastingExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { Prose } from '../../base/prose.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
 import { counted } from '../../output/named.ts';
@@ -188,6 +189,6 @@ export function reportGradualRun(judged: readonly WorkloadCheck[], waiting: Stil
   };
 }
 
-export function toGradualRefusal(cause: string, remedy: string): PluginError {
+export function toGradualRefusal(cause: string, remedy: Prose): PluginError {
   return new PluginError(`--ready-after changed nothing, because ${cause}`, remedy);
 }

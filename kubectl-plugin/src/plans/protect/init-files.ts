@@ -4,11 +4,12 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { type Command, plugin } from '../../base/command.ts';
+import { distinct } from '../../base/prose.ts';
 import type { Note } from '../../base/terminal.ts';
 import { formatCompactParagraphs } from '../../output/paragraphs.ts';
 import { remedyCommand } from '../../views/advice/violation-remedies.ts';
-import { clusterScope, hasImageFiles, IMAGE_SETTINGS } from './namespace-policy.ts';
-import { pluginPrefix } from '../../base/programs.ts';
+import { clusterWords, hasImageFiles, IMAGE_SETTINGS } from './namespace-policy.ts';
 
 export const INIT_FILES = { initFiles: 'Allow' } as const;
 export const INIT_FILES_EFFECT =
@@ -25,10 +26,10 @@ export function describeImageSettings(settings: Settings | undefined): string {
 }
 
 /** Returns the command that adds `initFiles: Allow` to a policy's default rules, or to its cluster policy. */
-export function initFilesCommand(policy: WorkloadPolicy): string {
+export function initFilesCommand(policy: WorkloadPolicy): Command {
   const manager = managerOf(policy);
   if (manager === undefined) return remedyCommand(policy, OTHER_CONTAINERS, INIT_FILES);
-  return `${pluginPrefix()} protect ${clusterScope(manager)} --init-files`;
+  return plugin`protect ${clusterWords(manager)} --init-files`;
 }
 
 /** Suggests `initFiles: Allow` for the policies that allow the files of the image and do not set `initFiles` yet. */
@@ -39,5 +40,5 @@ export function suggestInitFiles(policies: readonly WorkloadPolicy[]): Note[] {
   );
   if (lacking.length === 0) return [];
   const text = 'To also allow the files that init containers left on an emptyDir, as a new policy does:';
-  return formatCompactParagraphs([{ text, commands: [...new Set(lacking.map(initFilesCommand))] }]);
+  return formatCompactParagraphs([{ text, commands: distinct(lacking.map(initFilesCommand)) }]);
 }

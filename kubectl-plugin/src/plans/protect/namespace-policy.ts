@@ -21,8 +21,8 @@ export const IMAGE_POLICY = 'only-images';
 export const IMAGE_SETTINGS = { imageFiles: 'All', drift: 'Deny', readOnlyVolumes: 'Allow' } as const;
 
 /** Returns the words that select this cluster policy after `protect` or `unprotect`, such as `cluster --name x`. */
-export function clusterScope(name: string): string {
-  return name === IMAGE_POLICY ? 'cluster' : `cluster --name ${name}`;
+export function clusterWords(name: string): string[] {
+  return name === IMAGE_POLICY ? ['cluster'] : ['cluster', '--name', name];
 }
 
 /** The annotation of a stored default policy that lists its paths and patterns for volumes, one per line. */

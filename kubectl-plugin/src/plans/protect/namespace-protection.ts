@@ -5,6 +5,8 @@ import type { RulesByContainer } from '@runtime-enforcer/api/resources/container
 import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { toNamespaceWords } from '../../base/command.ts';
+import type { Prose } from '../../base/prose.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { objectAt, POLICIES, policyOf, withSpec } from '../../cluster/objects.ts';
@@ -51,16 +53,16 @@ async function readDraft(
     namespaces.map((state) =>
       toNamespaceWrite(connection, state, { ...protection, converts: converted.includes(state) }, answers),
     );
-  function describeNextSteps(writes: readonly PolicyWrite[]): readonly string[] {
-    const where = names.length === 1 ? `-n ${names.join('')}` : '-A';
+  function describeNextSteps(writes: readonly PolicyWrite[]): readonly Prose[] {
+    const where = toNamespaceWords(names.length === 1 ? names[0] : undefined);
     const monitored = names.filter((_, index) => writes[index]?.mode === 'monitor');
-    if (monitored.length > 0) return describeNext('monitor', `namespace ${monitored.join(' ')}`, where);
-    return describeNext('protect', `namespace ${names.join(' ')}`, where);
+    if (monitored.length > 0) return describeNext('monitor', ['namespace', ...monitored], where);
+    return describeNext('protect', ['namespace', ...names], where);
   }
   const shellTargets =
     protection.additions?.shells &&
     toWrites({ converted: [], exceptions: [] }).flatMap(({ targets }) => targets);
-  const scope = `namespace ${names.join(' ')}`;
+  const scope = ['namespace', ...names];
   return { scope, namespaces, shellTargets, toWrites, describeNextSteps };
 }
 

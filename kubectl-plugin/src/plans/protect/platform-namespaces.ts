@@ -8,14 +8,13 @@ import type {
   NamespaceSelector,
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { type Command, plugin } from '../../base/command.ts';
 import { listOf, type Pod, unchecked } from '../../base/kube-types.ts';
 import { indentLine } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
-import { shellWord } from '../../output/shell-word.ts';
-import { clusterScope } from './namespace-policy.ts';
-import { pluginPrefix } from '../../base/programs.ts';
+import { clusterWords } from './namespace-policy.ts';
 import type { Namespace } from '../../model/namespace.ts';
 
 /** A cluster that serves this API group is taken to be OpenShift. The Helm chart uses the same test. */
@@ -64,9 +63,9 @@ export async function previewPlatform(
 export function toExclusionCommand(
   { metadata, spec }: ClusterWorkloadPolicy,
   names: readonly string[],
-): string {
+): Command {
   const selector = withoutNamespaces(spec.namespaceSelector, names);
-  return `${pluginPrefix()} protect ${clusterScope(metadata.name)} -l ${shellWord(selector)}`;
+  return plugin`protect ${clusterWords(metadata.name)} -l ${selector}`;
 }
 
 async function isOpenShift(client: ApiClient): Promise<boolean> {

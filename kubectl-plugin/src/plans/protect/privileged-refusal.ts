@@ -5,14 +5,14 @@ import { isDeepStrictEqual } from 'node:util';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { plugin } from '../../base/command.ts';
 import { hasStarted } from '../../evidence/observation.ts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { exceptionsOf } from '../../forecast/observed-workloads.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
-import { clusterScope } from './namespace-policy.ts';
+import { clusterWords } from './namespace-policy.ts';
 import { isPrivileged, toExclusionCommand } from './platform-namespaces.ts';
 
 /**
@@ -71,9 +71,9 @@ export function findPrivilegedHarm(
     'Or leave the namespaces of those DaemonSets out of the policy, with the last command below.';
   return new PluginError(
     `the rules cannot be enforced safely, because these privileged DaemonSets have not started a pod while the rules were monitored: ${refused.map(({ title }) => title).join(', ')}. If protect mode denies a program that such a DaemonSet needs at its next start, the node can lose its network or its storage`,
-    `${advice} ${exclusion} To enforce the rules there anyway, run the command with --enforce-privileged ${namespacesOf(endangered).join(',')}.`,
     {
-      remedyOnPage: `${adviceOnPage} ${exclusion}`,
+      text: `${advice} ${exclusion} To enforce the rules there anyway, run the command with --enforce-privileged ${namespacesOf(endangered).join(',')}.`,
+      onPage: `${adviceOnPage} ${exclusion}`,
       commands: [...commands, toExclusionCommand(policy, namespacesOf(refused))],
     },
   );
@@ -91,8 +91,8 @@ function isEndangered(check: WorkloadCheck, policy: ClusterWorkloadPolicy): bool
 }
 
 function findSafeWay({ previous, policy, changes }: Enforcement) {
-  const protect = `${pluginPrefix()} protect ${clusterScope(policy.metadata.name)}`;
-  const monitor = previous === undefined || changes.length > 0 ? [[protect, ...changes].join(' ')] : [];
+  const protect = plugin`protect ${clusterWords(policy.metadata.name)}`;
+  const monitor = previous === undefined || changes.length > 0 ? [protect.with(...changes)] : [];
   const isEnforcing = previous?.spec.mode === 'protect';
   if (isEnforcing && !isDeepStrictEqual(previous.spec.namespaceSelector, policy.spec.namespaceSelector))
     return {
@@ -110,6 +110,6 @@ function findSafeWay({ previous, policy, changes }: Enforcement) {
   return {
     advice: `Use --ready-after, which keeps each workload in monitor mode until it is ready${monitor.length > 0 ? ', after a first run in monitor mode' : ''}.`,
     adviceOnPage: `To keep each workload in monitor mode until it is ready, run the first ${monitor.length > 0 ? 'two commands' : 'command'} below.`,
-    commands: [...monitor, `${protect} --mode protect --ready-after 7d`],
+    commands: [...monitor, protect.with('--mode', 'protect', '--ready-after', '7d')],
   };
 }

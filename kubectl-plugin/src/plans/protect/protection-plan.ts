@@ -3,6 +3,8 @@
 import { allRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { isDeepStrictEqual } from 'node:util';
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { plugin } from '../../base/command.ts';
+import { prose } from '../../base/prose.ts';
 import { toExported } from '../../cluster/exported-policy.ts';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -15,7 +17,6 @@ import { withoutTracking } from '../../cluster/git-managers.ts';
 import { CLUSTER_POLICIES, POLICIES } from '../../cluster/objects.ts';
 import { named } from '../../output/named.ts';
 import { hasImageFiles } from './namespace-policy.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, saying, toWarnings, type Write } from '../plan.ts';
 import { reportGradualRun } from './gradual-protection.ts';
 import { previewSurvey, type Survey, surveyDraft } from './protection-survey.ts';
@@ -125,7 +126,7 @@ async function offerConversion(
         'The default policy stays in force too. To make it apply to all pods and keep its exceptions,';
       const kept = {
         text: `${advice} add --convert.`,
-        onPage: `${advice} run: ${pluginPrefix()} protect ${draft.scope} --convert`,
+        onPage: prose`${advice} run: ${plugin`protect ${draft.scope} --convert`}`,
       };
       return { ...plan, notes: [kept, ...(plan.notes ?? [])] };
     },
@@ -165,7 +166,7 @@ async function planWrites(
   const next = [...draft.describeNextSteps(writes)];
   if (readyAfter !== undefined && waiting?.size !== 0)
     next.unshift(
-      `To protect further workloads once they are ready, run this command again later: ${pluginPrefix()} protect ${draft.scope} --mode protect --ready-after ${readyAfter.text}`,
+      prose`To protect further workloads once they are ready, run this command again later: ${plugin`protect ${draft.scope} --mode protect --ready-after ${readyAfter.text}`}`,
     );
   return { ...preview, steps, next };
 }

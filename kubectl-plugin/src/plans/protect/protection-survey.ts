@@ -4,8 +4,9 @@ import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/appli
 import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { plugin } from '../../base/command.ts';
+import { prose } from '../../base/prose.ts';
 import type { Note } from '../../base/terminal.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import { anyPolicyOf, PROPOSALS } from '../../cluster/objects.ts';
 import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
@@ -233,11 +234,11 @@ function previewRecordings({ writes, waiting }: Survey): Note[] {
   ];
 }
 
-function offerRound({ writes, judged, waiting }: Survey, scope: string): Note[] {
+function offerRound({ writes, judged, waiting }: Survey, scope: readonly string[]): Note[] {
   if (waiting !== undefined) return [];
   const suggest = (advice: string): Note => ({
     text: `${advice}, add --ready-after 7d.`,
-    onPage: `${advice}, run this command instead: ${pluginPrefix()} protect ${scope} --mode protect --ready-after 7d`,
+    onPage: prose`${advice}, run this command instead: ${plugin`protect ${scope} --mode protect --ready-after 7d`}`,
   });
   const protecting = writes.filter(({ mode }) => mode === 'protect');
   if (targetsOf(protecting).some(({ policy }) => policy.spec.exceptions?.some(isUntilReady)))

@@ -3,12 +3,13 @@ import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { hasNoSettings, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../../base/command.ts';
+import { prose, type Prose } from '../../base/prose.ts';
 import type { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
 import { type ObjectHandle, withSpec } from '../../cluster/objects.ts';
 import type { ClusterRequest } from '../../rules/cluster-trial.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { reporting, type Wait, type Write } from '../plan.ts';
 import { describeUnknownDenials, type PreviewTarget } from './protection-preview.ts';
 import type { ReadyAfter, GradualRun } from './gradual-protection.ts';
@@ -63,7 +64,7 @@ export interface PolicyWrite {
   /** Sentences for the final report that say what the written rules allow or deny. */
   readonly effects: readonly string[];
   /** Further lines for the preview. */
-  readonly notes: readonly string[];
+  readonly notes: readonly Prose[];
   /** Warnings that need the user's confirmation, for example that the policy stops applying to a namespace. */
   readonly losses: readonly string[];
   readonly wait: Wait;
@@ -83,7 +84,7 @@ export interface Answers {
  */
 export interface ProtectionDraft {
   /** The words after `protect` that select the policies, such as `cluster` or `namespace shop`. */
-  readonly scope: string;
+  readonly scope: readonly string[];
   /** The lines of the preview that do not depend on the user's answers. */
   readonly notes?: readonly Note[];
   readonly namespaces: readonly Namespace[];
@@ -95,7 +96,7 @@ export interface ProtectionDraft {
   /** Returns the reason why the command must not begin to enforce rules on these workloads, if there is one. */
   readonly findHarm?: (switched: readonly WorkloadCheck[]) => PluginError | undefined;
   readonly toWrites: (answers: Answers) => readonly PolicyWrite[];
-  readonly describeNextSteps: (writes: readonly PolicyWrite[]) => readonly string[];
+  readonly describeNextSteps: (writes: readonly PolicyWrite[]) => readonly Prose[];
 }
 
 /**
@@ -143,17 +144,17 @@ export function reportPolicy(verb: PolicyWrite['verb'], title: string, mode: Pol
  */
 export function describeNext(
   mode: PolicyMode,
-  scope: string,
-  where: string,
+  scope: readonly string[],
+  where: readonly string[],
   { isGradual = false } = {},
-): readonly string[] {
-  const protect = `${pluginPrefix()} protect ${scope} --mode protect`;
+): readonly Prose[] {
+  const protect = plugin`protect ${scope} --mode protect`;
   const start = isGradual
-    ? `To start denying in the workloads that are ready after a week: ${protect} --ready-after 7d`
-    : `To start denying what the policy does not allow: ${protect}`;
+    ? prose`To start denying in the workloads that are ready after a week: ${protect.with('--ready-after', '7d')}`
+    : prose`To start denying what the policy does not allow: ${protect}`;
   return [
-    `To watch for violations: ${pluginPrefix()} violations -w ${where}`,
-    mode === 'monitor' ? start : `To stop denying: ${pluginPrefix()} unprotect ${scope} --mode monitor`,
+    prose`To watch for violations: ${plugin`violations -w ${where}`}`,
+    mode === 'monitor' ? start : prose`To stop denying: ${plugin`unprotect ${scope} --mode monitor`}`,
   ];
 }
 

@@ -20,6 +20,8 @@ import {
 import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
+import { kubectl, plugin } from '../../base/command.ts';
+import { prose, type Prose } from '../../base/prose.ts';
 import { RECORDING_COST } from '../../advice/adviser.ts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
@@ -36,7 +38,6 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { describeLost, findLostCopies } from '../rules/lost-violations.ts';
 import {
   classifyRequest,
@@ -49,7 +50,7 @@ import {
 } from '../../rules/cluster-trial.ts';
 import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
 import { describeImageSettings, INIT_FILES, INIT_FILES_EFFECT, NEW_SETTINGS } from './init-files.ts';
-import { clusterScope } from './namespace-policy.ts';
+import { clusterWords } from './namespace-policy.ts';
 import { describeUntriedRules, toNamespaceWrite } from './namespace-protection.ts';
 import { type Plan, toWarnings } from '../plan.ts';
 import { formatSelector, previewPlatform } from './platform-namespaces.ts';
@@ -77,7 +78,6 @@ import { planDraft } from './protection-plan.ts';
 import { toGradualEdit, toGradualRefusal } from './gradual-protection.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
-import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 import type { Namespace } from '../../model/namespace.ts';
 import { EVERYTHING, readNamespaces } from '../../model/namespace-reader.ts';
 
@@ -94,7 +94,7 @@ interface RuleEdit {
   readonly restartsEvidence: boolean;
   readonly deniesShells: boolean;
   readonly effect: string | undefined;
-  readonly notes?: readonly string[];
+  readonly notes?: readonly Prose[];
 }
 
 /** The options that only `protect cluster` has. */
@@ -134,7 +134,7 @@ async function readDraft(
   ]);
   const existing = objects.find(({ metadata }) => metadata.name === name);
   const handle = objectAt(connection, CLUSTER_POLICIES, name);
-  const scope = clusterScope(name);
+  const scope = clusterWords(name);
   const cause = existing && clusterPolicyOrOutlineOf(existing).unreadable?.cause;
   // If the policy is in protect mode, `--mode protect` adopts its trial. That needs the parsed rules.
   const stored = recordOf(existing?.['spec']);
@@ -147,7 +147,7 @@ async function readDraft(
       namespaces: [],
       shellTargets: undefined,
       toWrites: () => [write],
-      describeNextSteps: () => describeNext('protect', scope, '-A'),
+      describeNextSteps: () => describeNext('protect', scope, ['-A']),
     };
   }
   const previous = existing && clusterPolicyOf(existing);
@@ -233,7 +233,7 @@ async function readDraft(
   const describeNextSteps = () =>
     edit.part === 'trial' && mode === 'protect'
       ? describeTrialSteps(scope)
-      : describeNext(mode, scope, '-A', { isGradual: previous === undefined || isStricter });
+      : describeNext(mode, scope, ['-A'], { isGradual: previous === undefined || isStricter });
   const effects = [allowed, edit.effect].filter((each) => each !== undefined);
   if (protection.mode === 'protect' && trial !== undefined)
     effects.push('The trial continues, so its rules still only report violations.');
@@ -252,15 +252,14 @@ async function readDraft(
   );
   const leftovers = findLeftoverExceptions(policy, new Set(after.keys())).map(({ message, command }) => ({
     warning: `${message}. To remove those exceptions:`,
-    details: [{ verbatim: `  ${command}` }],
+    commands: [command],
   }));
   const pauses = policy.spec.exceptions
     .filter(
       (each) => protection.mode === 'protect' && isClusterPause(each) && !hasEnded(each, clusterNowMs()),
     )
     .map(({ until = '' }) => ({
-      warning: `the policy denies nothing until ${until}, because it is in temporary monitor mode. To end that now:`,
-      command: `${pluginPrefix()} unprotect ${scope} --for 0`,
+      warning: prose`the policy denies nothing until ${until}, because it is in temporary monitor mode. To end that now: ${plugin`unprotect ${scope} --for 0`}`,
     }));
   const notes = [
     describeReach(covered),
@@ -278,7 +277,7 @@ function toWords({ additions = {} }: ClusterRequest, selector: NamespaceSelector
   const words = (additions.denied ?? []).flatMap((path) => ['--deny', path]);
   if (additions.shells === 'Deny') words.push('--restrict');
   if (selector !== undefined) words.push('-l', formatSelector(selector));
-  return words.map(shellWord);
+  return words;
 }
 
 function toRuleEdit(
@@ -356,7 +355,7 @@ function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: 
   const exceptions = (trial.exceptions ?? []).map(
     (each) => `  ${describeScope(each)}: ${describeException(each)}`,
   );
-  const notes: string[] = [];
+  const notes: Prose[] = [];
   if ([trial, ...(trial.exceptions ?? [])].some((each) => each.executables?.violationArguments === 'Record'))
     notes.push(
       'If no pod of a workload has started since the trial began to record arguments, the shell commands that the workload runs only at start-up were not seen. To see those shell commands too, restart the workload.',
@@ -364,8 +363,8 @@ function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: 
   if (exceptions.length > 0)
     notes.push('These exceptions of the trial become exceptions of the whole policy:', ...exceptions);
   notes.push(
-    `Adopting the trial deletes its violations. To save them, first run: ${pluginPrefix()} violations -A -o yaml`,
-    `To save the acknowledged violations too, run: ${pluginPrefix()} violations -A --acknowledged -o yaml`,
+    prose`Adopting the trial deletes its violations. To save them, first run: ${plugin`violations -A -o yaml`}`,
+    prose`To save the acknowledged violations too, run: ${plugin`violations -A --acknowledged -o yaml`}`,
   );
   return {
     apply: (object) => withEnforcedRules(withAdoption(object, trial), untried),
@@ -381,7 +380,7 @@ function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: 
 function refuseGradualAdoption(name: string): Error {
   return toGradualRefusal(
     `ClusterWorkloadPolicy ${quote(name)} has a trial. Keeping a workload in monitor mode would also turn off the rules that already protect it`,
-    `to adopt the trial, leave out --ready-after. To delete the trial instead: ${pluginPrefix()} unprotect ${clusterScope(name)} --trial`,
+    prose`to adopt the trial, leave out --ready-after. To delete the trial instead: ${plugin`unprotect ${clusterWords(name)} --trial`}`,
   );
 }
 
@@ -393,15 +392,15 @@ function refuseUntriedModes(name: string, trial: Trial): void {
     trial.executables.shells === 'Deny' ? ', or replace it with "executables: {shells: Allow}"' : '';
   throw new PluginError(
     `the trial cannot be adopted, because an exception of the trial sets a mode for ${scopes.join(', ')}. A trial cannot test a mode, and after the adoption that mode would apply to all rules of the policy`,
-    `remove "mode" from spec.trial.exceptions${instead}: ${kubectlPrefix()} edit clusterworkloadpolicy ${name}`,
+    prose`remove "mode" from spec.trial.exceptions${instead}: ${kubectl`edit clusterworkloadpolicy ${name}`}`,
   );
 }
 
-function describeTrialSteps(scope: string): readonly string[] {
+function describeTrialSteps(scope: readonly string[]): readonly Prose[] {
   return [
-    `To watch for violations: ${pluginPrefix()} violations -w -A`,
-    `To adopt the trial: ${pluginPrefix()} protect ${scope} --mode protect`,
-    `To delete the trial: ${pluginPrefix()} unprotect ${scope} --trial`,
+    prose`To watch for violations: ${plugin`violations -w -A`}`,
+    prose`To adopt the trial: ${plugin`protect ${scope} --mode protect`}`,
+    prose`To delete the trial: ${plugin`unprotect ${scope} --trial`}`,
   ];
 }
 

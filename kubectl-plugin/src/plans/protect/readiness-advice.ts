@@ -1,13 +1,13 @@
 // Suggests commands for a workload that is not ready for protect mode. The commands allow what the workload runs, or
 // start recording its arguments. Users may paste them all, so no command here allows a suspected attack, or lets an
 // application run any shell command. A command can still be broad, for example by allowing the files of the host.
+import { plugin } from '../../base/command.ts';
 import type { Advice, AdvisedExec } from '../../advice/adviser.ts';
 import type { BulkException, LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
-import { pluginPrefix } from '../../base/programs.ts';
 import { joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { adviseOnToken } from '../../views/exceptions/left-commands.ts';
 import { listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
@@ -123,7 +123,7 @@ export class ReadinessAdvice {
 }
 
 export function adviseOnBulkAllow(manager: string): Paragraph {
-  const commands = [`${pluginPrefix()} policy allow ${manager} --from-violations -A`];
+  const commands = [plugin`policy allow ${manager} --from-violations -A`];
   return { text: 'To review the recorded shell commands and allow them:', commands };
 }
 

@@ -1,6 +1,8 @@
 // Formats the readiness of workloads for the preview of a switch to protect mode. The preview counts the workloads, and
 // then lists those that are not ready, grouped by cause. A workload that `--ready-after` leaves in monitor mode gets
 // its own next step, and the advice for the others follows at the end of their group.
+import { plugin } from '../../base/command.ts';
+import { toKey } from '../../base/prose.ts';
 import { RECORDING_COST } from '../../advice/adviser.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
@@ -9,22 +11,19 @@ import { describeGap } from '../../evidence/evidence-gaps.ts';
 import { READINESS_CAUSES, type ReadinessCause } from '../../forecast/readiness.ts';
 import { formatAge } from '../../base/duration.ts';
 import { indentLine, type Line, toCommandLine } from '../../base/line.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
 import { type Paragraph, joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
-import type { ListedStep } from '../../forecast/readiness-report.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { findUnlistable, findUnlistableCredential } from '../../views/advice/shell-suggestions.ts';
 import { clusterRecordingCommand, rulesFor } from '../../views/advice/violation-remedies.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { groupsOf } from '../../base/groups.ts';
-import { clusterScope } from './namespace-policy.ts';
+import { clusterWords } from './namespace-policy.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 import type { ReadyAfter, StillMonitored } from './gradual-protection.ts';
 import { adviseOnBulkAllow, ReadinessAdvice } from './readiness-advice.ts';
-import { describeStep, type StepContext } from './readiness-steps.ts';
+import { type WaitingStep, describeStep, type StepContext } from './readiness-steps.ts';
 import { findFirstCommand, findAllowCommand, type TaskContext } from './workload-tasks.ts';
 
 /**
@@ -120,8 +119,8 @@ export function previewReadiness(
 function listSteps(
   unready: readonly PreviewedWorkload[],
   round: PreviewedRound | undefined,
-): Map<PreviewedWorkload, ListedStep> {
-  const steps = new Map<PreviewedWorkload, ListedStep>();
+): Map<PreviewedWorkload, WaitingStep> {
+  const steps = new Map<PreviewedWorkload, WaitingStep>();
   if (round === undefined) return steps;
   for (const [target, own] of Map.groupBy(unready, (each) => each.target)) {
     const granting = createGrants(target);
@@ -146,7 +145,7 @@ function createGrants({ namespace, policy: planned }: PreviewTarget): Pick<StepC
  */
 function describeGroup(
   group: readonly PreviewedWorkload[],
-  steps: ReadonlyMap<PreviewedWorkload, ListedStep>,
+  steps: ReadonlyMap<PreviewedWorkload, WaitingStep>,
   context: TaskContext,
   printed: PrintedCommands,
 ): Line[] {
@@ -178,10 +177,10 @@ class PrintedCommands {
     const lines: Line[] = [];
     for (const { text, commands = [] } of advice) {
       lines.push(text);
-      const earlier = new Set(commands.flatMap((command) => this.#titles.get(command) ?? []));
+      const earlier = new Set(commands.flatMap((command) => this.#titles.get(toKey(command)) ?? []));
       for (const title of earlier) lines.push(`  Use the command that is shown above for ${title}.`);
-      for (const command of commands.filter((each) => !this.#titles.has(each))) {
-        this.#titles.set(command, workloads[0]?.title ?? '');
+      for (const command of commands.filter((each) => !this.#titles.has(toKey(each)))) {
+        this.#titles.set(toKey(command), workloads[0]?.title ?? '');
         lines.push(toCommandLine(command));
       }
     }
@@ -238,25 +237,25 @@ function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: Previe
   switch (cause) {
     case 'intrusion': {
       const { kind, name } = workload.workload;
-      const operand = shellWord(workloadOperand({ kind, name }));
+      const operand = workloadOperand({ kind, name });
       const [first] = workload.denied;
       const words =
         first?.source === 'learning'
-          ? `proposal review ${first.proposal}`
-          : `violations --workload ${operand}`;
-      const commands = [`${pluginPrefix()} ${words} -n ${workload.namespace}`];
+          ? ['proposal', 'review', first.proposal]
+          : ['violations', '--workload', operand];
+      const commands = [plugin`${words} -n ${workload.namespace}`];
       return [{ text: 'To see what was recorded for each workload:', commands }];
     }
     case 'file': {
       const text =
         'Check each file before you allow it. The following command lists the files that protect mode would deny, with the rule that would allow each file and the risk of that rule:';
-      return [{ text, commands: [`${pluginPrefix()} protect ${scopeOf(policy)} --dry-run`] }];
+      return [{ text, commands: [plugin`protect ${scopeOf(policy)} --dry-run`] }];
     }
     case 'unconfirmed':
       return [
         {
           text: 'After an edit of the policy, the nodes need a few seconds to confirm it. A pod that ran unchecked for a time must be restarted. If neither explains the problem, check the nodes:',
-          commands: [`${pluginPrefix()} doctor`],
+          commands: [plugin`doctor`],
         },
       ];
     case 'lostEvidence':
@@ -306,7 +305,7 @@ function adviseOnShell(
   if (manager === undefined || (hasActiveCommand(workload) && !hasBulkGrant))
     return {
       text: 'To see how to allow the shell commands of these workloads:',
-      commands: [`${pluginPrefix()} violations -n ${namespace}`],
+      commands: [plugin`violations -n ${namespace}`],
     };
   if (hasActiveCommand(workload))
     return {
@@ -323,9 +322,9 @@ function adviseOnShell(
   return { text, commands: [clusterRecordingCommand(manager, 'Record')] };
 }
 
-function scopeOf(policy: WorkloadPolicy): string {
+function scopeOf(policy: WorkloadPolicy): string[] {
   const manager = managerOf(policy);
-  return manager === undefined ? `namespace ${policy.metadata.namespace}` : clusterScope(manager);
+  return manager === undefined ? ['namespace', policy.metadata.namespace] : clusterWords(manager);
 }
 
 function describeObservation(ready: readonly WorkloadCheck[]): string[] {

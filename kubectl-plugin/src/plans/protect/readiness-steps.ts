@@ -3,12 +3,14 @@
 import { scopeKey } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { type Command, kubectl, plugin } from '../../base/command.ts';
+import { joinProse, type Prose, prose } from '../../base/prose.ts';
+import type { Message } from '../../base/line.ts';
 import { chooseStep, type ProtectCause, type WaitingFacts } from '../../forecast/readiness-step.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { isFinished } from '../../base/kube-types.ts';
-import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 import { shortList } from '../../output/named.ts';
-import type { Paragraph } from '../../output/paragraphs.ts';
+import { type Paragraph, toPrintedMessage } from '../../output/paragraphs.ts';
 import type { ListedStep } from '../../forecast/readiness-report.ts';
 import { formatArguments, shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
@@ -44,6 +46,11 @@ const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
     'A node is unreachable, and may hold violations of this workload that were never reported. The workload cannot become ready until you start that node again or delete it; "doctor" names the node.',
 };
 
+export interface WaitingStep {
+  readonly kind: ListedStep['kind'];
+  readonly advice: readonly Message[];
+}
+
 export interface StepContext {
   readonly policy: WorkloadPolicy;
   readonly grants: ReadinessAdvice;
@@ -60,7 +67,7 @@ export function describeStep(
   judged: WorkloadCheck,
   exceptions: readonly PolicyException[],
   context: StepContext,
-): ListedStep {
+): WaitingStep {
   const { policy, grants, readyAfter } = context;
   let granting: Paragraph[] = [];
   const step = chooseStep(judged, {
@@ -71,7 +78,7 @@ export function describeStep(
       return granting.length > 0;
     },
   });
-  const saying = (text: string, commands: string[] = []): ListedStep => ({
+  const saying = (text: Prose, commands: Command[] = []): WaitingStep => ({
     kind: step.kind,
     advice: [{ text, commands }],
   });
@@ -93,7 +100,7 @@ export function describeStep(
           ? 'Wait for its next rollout, or restart it:'
           : `If you restart the workload, ${restart.outage}. Wait for its next rollout, or restart it when you can accept that outage:`;
       return saying(`The policy has not yet seen what the workload runs at startup. ${action}`, [
-        [kubectlPrefix(), ...restart.command.slice(1).map(shellWord)].join(' '),
+        kubectl`${restart.command.slice(1)}`,
       ]);
     }
     case 'start':
@@ -137,10 +144,10 @@ export function describeStep(
       const sentences = [
         ...cause,
         ...review.map(({ text }) => text),
-        `To switch the workload to protect mode anyway, which ${cost}:`,
+        prose`To switch the workload to protect mode anyway, which ${cost}:`,
       ];
       return saying(
-        sentences.join(' '),
+        joinProse(sentences, ' '),
         imagesFirst(exceptions).map((each) => toCommand(toProtectWords(policy, each))),
       );
     }
@@ -163,7 +170,10 @@ export function withSteps(facts: Namespace, verdicts: readonly NamedReadiness[])
       readyAfter: USUAL_READY_AFTER,
       waiting: new Map(own.map(({ judged }) => [judged, judged.waiting])),
     };
-    for (const each of own) steps.set(each, describeStep(each.judged, each.judged.waiting, context));
+    for (const each of own) {
+      const { kind, advice } = describeStep(each.judged, each.judged.waiting, context);
+      steps.set(each, { kind, advice: advice.map(toPrintedMessage) });
+    }
   }
   const holders = [...steps].filter(
     ([{ judged }, { kind }]) => kind !== 'round' && judged.waiting.every(({ image }) => image !== undefined),
@@ -241,7 +251,7 @@ function listDenied(
   return denied;
 }
 
-function describeCost(denied: WorkloadCheck['denied']): string {
+function describeCost(denied: WorkloadCheck['denied']): Prose {
   if (denied.length === 0) return 'may deny a program that monitor mode has not reported';
   const recorded = new Set(
     denied.flatMap(({ exec }) => (exec.arguments === undefined ? [] : exec.executablePath)),
@@ -254,7 +264,7 @@ function describeCost(denied: WorkloadCheck['denied']): string {
     const path = exec.executablePath || 'a file without a path';
     return (exec.arguments?.length ?? 0) > 1 ? `${path} (${formatArguments(exec)})` : path;
   });
-  return `denies ${shortList([...new Set(names)], 'violations')}`;
+  return prose`denies ${shortList([...new Set(names)], plugin`violations`)}`;
 }
 
 /**
@@ -285,8 +295,8 @@ export function toProtectWords(
   return [...words, '-n', policy.metadata.namespace];
 }
 
-function toCommand(words: readonly string[]): string {
-  return [pluginPrefix(), ...words.map(shellWord)].join(' ');
+function toCommand(words: readonly string[]): Command {
+  return plugin`${words}`;
 }
 
 /** `policy protect --workload` fails while an exception for an image still keeps the workload in monitor mode. */

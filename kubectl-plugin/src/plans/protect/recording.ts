@@ -1,5 +1,6 @@
 // Turns the recording of violations' arguments on or off for a whole cluster policy. It also builds the warning that
 // arguments are still being recorded when a policy switches to protect mode, or after the user has set `Omit`.
+import { withCommand } from '../../base/prose.ts';
 import { RECORDING_COST } from '../../advice/adviser.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyCopy, toTrialPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -54,7 +55,8 @@ export async function planClusterRecording(
   const report = reporting('Successfully set', 'set', `violationArguments: ${value} in ${target.title}`);
   const warning = `the policy will record the arguments of all violations in all of its namespaces. Note that ${RECORDING_COST}. The recording does not end by itself. After a week, end the recording with:`;
   return {
-    notes: value === 'Record' ? [{ warning, command: clusterRecordingCommand(name, 'Omit') }] : [],
+    notes:
+      value === 'Record' ? [{ warning: withCommand(warning, clusterRecordingCommand(name, 'Omit')) }] : [],
     closingNotes:
       value === 'Omit' ? warnAfterClusterOmit(clusterPolicyOf(change(current) ?? current), [{}]) : [],
     steps: [{ write, ...report }, awaitClusterPolicy(target, change)],
@@ -181,6 +183,6 @@ function toWithdrawal(policy: WorkloadPolicy, exception: PolicyException): Parag
   const end = until === undefined ? '' : `, before ${describeEnd(until, clusterNowMs())}`;
   return {
     text: `To end the recording in ${describeScope(exception)}${end}:`,
-    commands: [`${remedyCommand(policy, container, { violationArguments: 'Record' }, scope)} --for 0`],
+    commands: [remedyCommand(policy, container, { violationArguments: 'Record' }, scope).with('--for', '0')],
   };
 }

@@ -5,16 +5,15 @@ import { CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { eventsOfPod, imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
+import { distinct } from '../../base/prose.ts';
+import { type Command, plugin } from '../../base/command.ts';
 import { narrowestScope } from '../../evidence/narrow-scope.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { labelsOf, type Pod, textOf, textsOf } from '../../base/kube-types.ts';
-import { toCommandLine } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { listObjects } from '../../cluster/objects.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { listPoliciesAfter, type PreviewTarget } from './protection-preview.ts';
 import { ClusterReader } from '../../cluster/cluster-reader.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
@@ -44,21 +43,19 @@ export async function previewRefusals(
     for (const { title, specs, isExempt } of target.namespace.activeWorkloads) {
       if (isExempt) continue;
       let cause: string | undefined;
-      const scopes = new Set<string>();
+      const commands: Command[] = [];
       for (const pod of specs) {
         const ofPod = findCause(pod);
         if (ofPod === undefined) continue;
         for (const scope of listRefusedScopes(pod, target.namespace.refOfPod(pod), target.policy, policies)) {
           cause ??= ofPod;
-          scopes.add(scope);
+          commands.push(plugin`policy monitor ${name} ${scope} -n ${namespace}`);
         }
       }
       if (cause === undefined) continue;
       warnings.push({
         warning: `${title}: protect mode refuses to start its pods, because the agent cannot check them (${cause}). To let them start unchecked, run:`,
-        details: Array.from(scopes, (scope) =>
-          toCommandLine(`${pluginPrefix()} policy monitor ${name} ${scope} -n ${namespace}`),
-        ),
+        commands: distinct(commands),
       });
     }
   }
@@ -109,7 +106,7 @@ function* listRefusedScopes(
   workload: PodWorkload,
   policy: WorkloadPolicy,
   policies: readonly WorkloadPolicy[],
-): Generator<string> {
+): Generator<string[]> {
   const ofPod = {
     workload,
     labels: labelsOf(pod),
@@ -121,7 +118,7 @@ function* listRefusedScopes(
     if (!applied.some((each) => each.policy === policy && each.mode === 'protect' && each.isRefusable))
       continue;
     const scope = narrowestScope({ workloadKind: workload.kind, workloadName: workload.name, image });
-    if (scope?.image !== undefined) yield `--image ${shellWord(scope.image)}`;
-    else yield `--workload ${shellWord(workloadOperand(scope?.workload ?? workload))}`;
+    if (scope?.image !== undefined) yield ['--image', scope.image];
+    else yield ['--workload', workloadOperand(scope?.workload ?? workload)];
   }
 }

@@ -3,8 +3,9 @@
 // would not show that Job. The Job would then go to protect mode too early, and later runs of the command never return
 // a workload to monitor mode.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { plugin } from '../../base/command.ts';
+import { prose } from '../../base/prose.ts';
 import { poll } from '../../base/poll.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { anyPolicyOf } from '../../cluster/objects.ts';
 import { hasWiderRules } from '../../forecast/workload-readiness.ts';
 import { type Plan, toWarnings } from '../plan.ts';
@@ -42,7 +43,7 @@ export async function readFreshDraft(
   const cause = `the policy's status in namespace ${namespace} is older than the last edit of the policy`;
   const failure = toGradualRefusal(
     cause,
-    `repeat the command, or check the controller: ${pluginPrefix()} doctor`,
+    prose`repeat the command, or check the controller: ${plugin`doctor`}`,
   );
   const warnings = toWarnings([
     `${cause}, so this preview may leave out a workload that has no pod at the moment`,

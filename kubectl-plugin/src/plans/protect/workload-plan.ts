@@ -1,5 +1,7 @@
 // Builds the plan of `protect workloads` and `unprotect workloads`. workload-steps.ts decides what to do with each
 // workload. This file shows those steps in one table, and runs them in batches.
+import { plugin } from '../../base/command.ts';
+import { prose, type Prose } from '../../base/prose.ts';
 import { restrictPolicy } from '../../review/policy-restriction.ts';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -26,7 +28,6 @@ import { type Column, formatTable } from '../../output/table.ts';
 import { warnOfUnreadyPods } from '../../views/workloads/stalled-rollout.ts';
 import { describeWorkloads, type WorkloadDetails } from '../../model/workload-rows.ts';
 import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { type Batch, CONTINUE, type Plan, type PlanStep, toWarnings, type Task } from '../plan.ts';
 import { planPromotion } from '../proposals/promotion.ts';
 import { previewDenials } from './protection-preview.ts';
@@ -398,13 +399,13 @@ function awaitRollout(connection: Connection, entry: Entry): readonly PlanStep[]
     : [];
 }
 
-function describeRemedy(entry: Entry): string {
+function describeRemedy(entry: Entry): Prose {
   if (keepsLabel(entry))
     return 'The policy of the workload is in monitor mode, but the workload is still bound to it. To unbind the workload, follow the steps above.';
   const remedy = 'resolve the error above, and then run the same command again to continue';
   if (!has(entry, 'bind', 'wait') || wantedLabel(entry) === undefined) return remedy;
   const { row: workload } = entry.workload;
-  return `${remedy}. To unbind the workload instead: ${pluginPrefix()} unprotect ${operandOf(workload)} -n ${workload.namespace}`;
+  return prose`${remedy}. To unbind the workload instead: ${plugin`unprotect ${operandOf(workload)} -n ${workload.namespace}`}`;
 }
 
 /**

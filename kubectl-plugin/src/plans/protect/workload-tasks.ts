@@ -4,6 +4,7 @@ import { withSettings } from '@runtime-enforcer/api/policy/effective-rules';
 import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describeCosts } from '@runtime-enforcer/api/policy/setting-texts';
+import { type Command, plugin } from '../../base/command.ts';
 import { scopeFor } from '../../evidence/narrow-scope.ts';
 import type { Advice } from '../../advice/adviser.ts';
 import { listPrinted } from '../../advice/outlets.ts';
@@ -22,7 +23,6 @@ import {
 } from '../../views/advice/violation-remedies.ts';
 import { findFindings, type Finding } from '../../forecast/workload-findings.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { listPoliciesAfter, type PreviewTarget } from './protection-preview.ts';
 
 /** The most files that the preview lists for one workload. Further files appear once these are resolved. */
@@ -71,7 +71,7 @@ export function previewTasks(targets: readonly PreviewTarget[], context: TaskCon
 }
 
 /** Returns the command that allows the file, or else one that shows details about it. Empty if no command helps. */
-export function findFirstCommand(finding: Finding, target: PreviewTarget): string[] {
+export function findFirstCommand(finding: Finding, target: PreviewTarget): Command[] {
   return findFirstAdvice(finding, target)?.commands?.slice(0, 1) ?? [];
 }
 
@@ -213,7 +213,7 @@ function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
       ...signs,
       {
         text,
-        commands: [`${pluginPrefix()} proposal review ${finding.proposal} -n ${namespace}`],
+        commands: [plugin`proposal review ${finding.proposal} -n ${namespace}`],
         showsEvidence: true,
       },
     ];

@@ -4,12 +4,13 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../../base/command.ts';
+import { prose } from '../../base/prose.ts';
 import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { getObject, type ObjectRef, objectAt, POLICIES, policyStatusOf } from '../../cluster/objects.ts';
 import { describePolicy } from '../../cluster/policy-lookup.ts';
 import { describeAcknowledgementEffect } from '../../views/violations/acknowledgement-effect.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, saying, type PlanStep } from '../plan.ts';
 import { createControllerTimeout } from '../waits.ts';
 
@@ -30,7 +31,7 @@ export function selectViolations(
   const findViolation = (id: number): ViolationRecord => {
     const violation = violations.find((each) => each.id === id);
     if (violation !== undefined) return violation;
-    const remedy = `to list the violations with their ids: ${pluginPrefix()} violations --policy ${place.name} -n ${place.namespace}`;
+    const remedy = prose`to list the violations with their ids: ${plugin`violations --policy ${place.name} -n ${place.namespace}`}`;
     throw new PluginError(`violation id ${id} not found in status.violations`, remedy);
   };
   const records = typeof wanted === 'function' ? violations.filter(wanted) : wanted.map(findViolation);

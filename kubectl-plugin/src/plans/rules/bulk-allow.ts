@@ -1,6 +1,8 @@
 // The plan of `policy allow NAME --from-violations -A`, which allows each workload of a cluster policy the shell
 // commands that monitor mode has recorded for it.
 import { isDeepStrictEqual } from 'node:util';
+import { plugin, toNamespaceWords } from '../../base/command.ts';
+import { prose } from '../../base/prose.ts';
 import type { Advice } from '../../advice/adviser.ts';
 import { type BulkException, toException } from '../../advice/bulk-exceptions.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -36,7 +38,6 @@ import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
 import { describeReach, warnOfLeftCommands } from '../../views/exceptions/left-commands.ts';
 import { adviseNow, settingsCommand } from '../../views/advice/violation-remedies.ts';
 import { mayBeAttack, nameWorkload } from '../../views/advice/violation-summary.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { toIdCommand } from './policy-entries.ts';
 import { awaitClusterPolicy } from '../waits.ts';
@@ -83,7 +84,7 @@ export async function planBulkAllow(
   if (namespace !== undefined && copies.length === 0)
     throw new PluginError(
       `${target.title} does not apply in namespace ${quote(namespace)}`,
-      `${pluginPrefix()} policy list -A`,
+      plugin`policy list -A`,
     );
   const listAll = (room: Room): BulkException[] =>
     namespaces.flatMap((facts) =>
@@ -226,18 +227,18 @@ function warnOfWrittenFiles(
   namespace: string | undefined,
 ): Note[] {
   if (steps.length === 0) return [];
-  const listing = `violations ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+  const listing = plugin`violations ${toNamespaceWords(namespace)}`;
   const byFile = Map.groupBy(
     steps,
     (each) => `${each.exec.executablePath || 'a file without a path'} in ${nameWorkload(each)}`,
   );
   const details = [...byFile].flatMap(([file, [step]]) => {
     const command = step && toIdCommand(step);
-    return command === undefined ? [] : indentLine({ text: `If ${file} is needed, run:`, command });
+    return command === undefined ? [] : indentLine(prose`If ${file} is needed, run: ${command}`);
   });
   return [
     {
-      warning: `these files may be an attack, because a container may have written them. This command does not allow them: ${shortList([...byFile.keys()], listing)}`,
+      warning: prose`these files may be an attack, because a container may have written them. This command does not allow them: ${shortList([...byFile.keys()], listing)}`,
       details,
     },
   ];
@@ -262,9 +263,9 @@ function describeLeft(
   );
   const lacksCommand = grants.some(({ left }) => left.some(({ settings }) => settings === undefined));
   if (others === 0 && !lacksCommand) return notes;
-  const command = `${pluginPrefix()} violations ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+  const command = plugin`violations ${toNamespaceWords(namespace)}`;
   return [
     ...notes,
-    { text: 'To see the remaining violations, and the wider rules that could allow them:', command },
+    prose`To see the remaining violations, and the wider rules that could allow them: ${command}`,
   ];
 }

@@ -3,6 +3,7 @@
 import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
 import { listUnseenStarts } from '@runtime-enforcer/api/learning/learning-coverage';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
+import { plugin } from '../../base/command.ts';
 import { findNewlyDeniedEntrypoints } from '../../forecast/denied-commands.ts';
 import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -15,8 +16,6 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
-import { pluginPrefix } from '../../base/programs.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { findStartMs } from '../../forecast/workload-history.ts';
 import { workloadOfViolation } from '../../model/workload-rows.ts';
 import { ClusterReader } from '../../cluster/cluster-reader.ts';
@@ -32,14 +31,11 @@ export function refuseUnseenStart(title: string, proposal: WorkloadPolicyProposa
   const restart =
     proposalWorkload(proposal) === undefined ? 'create the pod again' : 'replace a pod of the workload';
   const advice = `To complete the proposal, ${restart}, and then promote again. Or begin in monitor mode with the command below, which reports the missing programs and denies nothing.`;
-  throw new PluginError(
-    `${title} was not promoted, because ${describeUnseen(containers)}`,
-    `${advice} ${INSIST}`,
-    {
-      remedyOnPage: advice,
-      commands: [`${pluginPrefix()} promote ${shellWord(name)} -n ${namespace} --deny-drift --mode monitor`],
-    },
-  );
+  throw new PluginError(`${title} was not promoted, because ${describeUnseen(containers)}`, {
+    text: `${advice} ${INSIST}`,
+    onPage: advice,
+    commands: [plugin`promote ${name} -n ${namespace} --deny-drift --mode monitor`],
+  });
 }
 
 function describeUnseen(containers: readonly string[]): string {
@@ -79,8 +75,7 @@ export async function findEntrypointHarm(
     const advice = 'If the workload needs the entrypoint, allow it first. The command below shows how.';
     return new PluginError(
       `protect mode would deny an entrypoint, so its container could never start again: ${[...new Set(entrypoints)].join(', ')}`,
-      `${advice} ${INSIST}`,
-      { remedyOnPage: advice, commands: [`${pluginPrefix()} violations -n ${namespace}`] },
+      { text: `${advice} ${INSIST}`, onPage: advice, commands: [plugin`violations -n ${namespace}`] },
     );
   }
 
@@ -91,7 +86,7 @@ export async function findEntrypointHarm(
   if (unseen.length === 0 || listed.pods === undefined || listed.pods.some(hasStarted)) return undefined;
   const advice =
     'First bind the workload while the policy is in monitor mode, and wait until a new pod has been ready for a few seconds. Monitor mode then reports the missing programs.';
-  return new PluginError(describeUnseen(unseen), `${advice} ${INSIST}`, { remedyOnPage: advice });
+  return new PluginError(describeUnseen(unseen), { text: `${advice} ${INSIST}`, onPage: advice });
 }
 
 /**

@@ -3,6 +3,8 @@
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { containsScope, settingsIn } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { prose } from '../../base/prose.ts';
+import { type Command, plugin, toNamespaceWords } from '../../base/command.ts';
 import { findImageReason, type WorkloadOrigin } from '../../evidence/narrow-scope.ts';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -22,7 +24,6 @@ import {
 } from '../../model/exception-coverage.ts';
 import { IMAGE_REASONS, readOrigins } from '../../model/lasting-scope.ts';
 import { remedyCommand } from '../../views/advice/violation-remedies.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 
@@ -53,12 +54,12 @@ export async function describeCoverage(
     const coverage = `The exception covers ${describeScope(exception)}${end}${count}`;
     lines.push({ text: `${coverage}${narrower}.`, onPage: `${coverage}.` });
     if (covered?.length === 0 && !(await fitsTemplate(client, exception))) {
-      const list = `${pluginPrefix()} workloads ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+      const list = plugin`workloads ${toNamespaceWords(namespace)}`;
       const names =
         image === undefined
           ? 'Check the names of the workload and the container'
           : 'Write the image as it appears in the pod spec. To list the workloads';
-      lines.push({ warning: `this exception matches no existing container. ${names}: ${list}` });
+      lines.push({ warning: prose`this exception matches no existing container. ${names}: ${list}` });
     }
     if (covered?.[0] !== undefined) lines.push(...(await offerImage(client, exception, covered[0])));
   }
@@ -139,7 +140,7 @@ export function settingsInForce(
 export interface OtherException {
   readonly text: string;
   /** The command that removes those settings from the further exception. */
-  readonly command: string;
+  readonly command: Command;
 }
 
 /**
@@ -158,7 +159,7 @@ export function findOtherExceptions(
     const grant = remedyCommand(changed.policy, other.container ?? OTHER_CONTAINERS, common, other);
     grants.push({
       text: `the exception for ${describeScope(other)} contains ${formatSettings(common)}`,
-      command: `${grant}${other.namespace === undefined ? ' -A' : ''} --for 0`,
+      command: grant.with(...(other.namespace === undefined ? ['-A'] : []), '--for', '0'),
     });
   }
   return grants;

@@ -2,6 +2,8 @@
 // changes would have the effect that the user wants.
 import { generatedPattern } from '@runtime-enforcer/api/paths/generated-name';
 import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { type Command, plugin } from '../../base/command.ts';
+import { distinct, type Prose, prose, withCommand } from '../../base/prose.ts';
 import { followLink, recordsOf } from '../../evidence/links.ts';
 import { decidePath, isRestrictedPath } from '@runtime-enforcer/api/policy/matcher';
 import { listablePath, mayBeDropped, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
@@ -27,18 +29,16 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../../base/plugin-error.ts';
 import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
 import { isOnTrial, listPolicyCopies } from '../../cluster/policy-lookup.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { IMAGE_REASONS, withImageReasons } from '../../model/lasting-scope.ts';
 import { describeAttack, describeLastingSuspicion } from '../../views/exceptions/left-commands.ts';
 import type { RuleChange } from '../../rules/rule-edits.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { type Shortfall, toWarnings } from '../plan.ts';
 import type { RequestContext, RuleUpdate } from './rule-update.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
-import { type Sentence, toPlainText } from '../../base/line.ts';
+import { escapeProse } from '../../base/line.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import {
   adviseOnDirectories,
@@ -160,7 +160,7 @@ function createChoiceFilter(
 interface Resolution {
   readonly changes: readonly RuleChange[];
   /** One message for each selected violation that is still not allowed after `changes`. The message says why. */
-  readonly unresolved: readonly (string | Sentence)[];
+  readonly unresolved: readonly Prose[];
   /** The IDs of those violations. */
   readonly leftIds: readonly number[];
   readonly hints: readonly string[];
@@ -209,7 +209,7 @@ async function resolveViolations(
  */
 type Outcome = { readonly step: StoredAdvice } & (
   | { readonly applied: Option; readonly obstacle?: never }
-  | { readonly applied?: never; readonly obstacle: Sentence }
+  | { readonly applied?: never; readonly obstacle: Prose }
 );
 
 function toOutcome(step: StoredAdvice, choice: ViolationChoice): Outcome {
@@ -229,22 +229,22 @@ const OMISSIONS: Readonly<Record<Omission, string>> = {
   intrusion: 'an attacker may have run this shell command. The workload shows a sign of an attack',
 };
 
-function describeOmission(step: StoredAdvice, omission: Omission): Sentence {
+function describeOmission(step: StoredAdvice, omission: Omission): Prose {
   const text = ` was left out, because ${OMISSIONS[omission]}`;
   const all = omission === 'intrusion' ? step.policies.flatMap(recordsOf) : undefined;
   const cause = all && findCoveredAttack({ ...step, all });
   if (cause !== undefined) {
     const ending = describeLastingSuspicion(step, cause);
-    return { text: `${text}: ${describeAttack(cause)}${ending === undefined ? '' : `. ${ending}`}` };
+    return `${text}: ${describeAttack(cause)}${ending === undefined ? '' : `. ${ending}`}`;
   }
   // Each shell command that was left out is listed at the end of the output, with the command that allows it.
-  if (step.entry !== undefined) return { text };
+  if (step.entry !== undefined) return text;
   const attack = `This may be an attack in ${nameWorkload(step)}`;
-  return { text: `${text}. ${attack}. If the workload needs it, run:`, command: toIdCommand(step) };
+  return withCommand(`${text}. ${attack}. If the workload needs it, run:`, toIdCommand(step));
 }
 
 /** Returns the command that allows one violation by its ID, or undefined if `--id` cannot allow the violation. */
-export function toIdCommand({ policy, exec, options }: StoredAdvice): string | undefined {
+export function toIdCommand({ policy, exec, options }: StoredAdvice): Command | undefined {
   const option = findApplied(options, '--from-violations --id');
   return option && fromViolationsCommand(policy, [exec], option.flag);
 }
@@ -253,11 +253,11 @@ export function toIdCommand({ policy, exec, options }: StoredAdvice): string | u
  * Returns a sentence for each violation that the command does not allow. The sentence names the file and the reason.
  * Equal sentences are returned once.
  */
-function listObstacles(outcomes: readonly Outcome[]): Sentence[] {
+function listObstacles(outcomes: readonly Outcome[]): Prose[] {
   const sentences = outcomes.flatMap(({ step, obstacle }) =>
-    obstacle === undefined ? [] : { ...obstacle, text: nameFile(step) + obstacle.text },
+    obstacle === undefined ? [] : prose`${nameFile(step)}${obstacle}`,
   );
-  return [...new Map(sentences.map((each) => [toPlainText(each), each])).values()];
+  return distinct(sentences);
 }
 
 /** Returns a warning if the command allows a violation that `violations` calls a possible attack. */
@@ -314,27 +314,23 @@ function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationCho
  * Explains why `policy allow --from-violations` has found no rule that it may add for a violation. The text is the end
  * of a sentence, which the caller starts with the container and the path.
  */
-function describeMissingOption(step: StoredAdvice, place: Outlet): Sentence {
+function describeMissingOption(step: StoredAdvice, place: Outlet): Prose {
   const { exec, suspicion, cause = NO_RULE, entry } = step;
   const byId =
     place === '--from-violations' ? findApplied(step.options, '--from-violations --id') : undefined;
   if (byId !== undefined && mayBeDropped(exec)) return describeOmission(step, 'writtenFile');
   if (entry !== undefined) {
     const text = ` is still not allowed when ${exec.caller ?? 'its caller'} starts it. ${UNRESOLVED_TEXTS[entry.kind]}`;
-    if (byId?.kind !== 'shellPath') return { text };
-    return {
-      text: `${text}. ${ALLOW_ANY_COMMAND}`,
-      command: toIdCommand(step),
-    };
+    if (byId?.kind !== 'shellPath') return text;
+    return withCommand(`${text}. ${ALLOW_ANY_COMMAND}`, toIdCommand(step));
   }
   if (suspicion?.kind === 'injection') {
     const text = ` may be an attack: ${suspicion.why}`;
-    return byId ? { text: `${text}. If the workload needs it, run:`, command: toIdCommand(step) } : { text };
+    return byId ? withCommand(`${text}. If the workload needs it, run:`, toIdCommand(step)) : text;
   }
-  if (byId?.kind === 'shellPath')
-    return { text: `: ${cause}. ${ALLOW_ANY_COMMAND}`, command: toIdCommand(step) };
+  if (byId?.kind === 'shellPath') return withCommand(`: ${cause}. ${ALLOW_ANY_COMMAND}`, toIdCommand(step));
   const [command] = listAllowCommands([step], place);
-  return { text: `: ${cause}${command === undefined ? '' : '. To allow it:'}`, command };
+  return command === undefined ? `: ${cause}` : prose`: ${cause}. To allow it: ${command}`;
 }
 
 /**
@@ -346,19 +342,15 @@ function findObstacle(
   step: StoredAdvice,
   option: Option,
   { container, consents }: ViolationChoice,
-): Sentence | undefined {
+): Prose | undefined {
   const { policy, exec } = step;
   const hasOwnRules =
     policy.spec.rulesByContainer.has(exec.containerName) && !followsDefault(policy, exec.containerName);
   if (container === OTHER_CONTAINERS && hasOwnRules)
-    return {
-      text: " was not allowed, because this container has its own rules, and a change of '*' does not apply to it. Name the container instead of '*'",
-    };
+    return " was not allowed, because this container has its own rules, and a change of '*' does not apply to it. Name the container instead of '*'";
   if (option.flag === undefined || consents(option.flag)) return undefined;
   if (option.flag === 'foreign-root')
-    return {
-      text: ' was not allowed, because it is a file of the host. To allow all files of the host, add --foreign-root',
-    };
+    return ' was not allowed, because it is a file of the host. To allow all files of the host, add --foreign-root';
   return describeOmission(step, 'writtenFile');
 }
 
@@ -439,10 +431,7 @@ export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['requ
       );
       const command = remedyCommand(policy, container, { denied: paths }, scope);
       return verb === 'deny' && paths.length > 0
-        ? {
-            text: `This command only removes entries from the allow-list, and other rules may still allow a program. To deny ${paths.join(', ')}:`,
-            command,
-          }
+        ? prose`This command only removes entries from the allow-list, and other rules may still allow a program. To deny ${paths.join(', ')}: ${command}`
         : [];
     });
   return ({ policy }) => ({
@@ -527,7 +516,7 @@ function toFutilityError(
   const isChange = option !== undefined && option.kind !== 'record';
   const command =
     remedy ?? (isChange ? remedyCommand(policy, exec.containerName, option.settings, scope) : undefined);
-  return new PluginError(escapeUnprintable(why), command && escapeUnprintable(command));
+  return new PluginError(escapeUnprintable(why), command && escapeProse(command));
 }
 
 function describeGeneratedName(path: ExecutablePath): string[] {
@@ -542,7 +531,7 @@ function describeGeneratedName(path: ExecutablePath): string[] {
 interface Futility {
   readonly why: string;
   readonly exec: RecordedExec;
-  readonly remedy?: string;
+  readonly remedy?: Prose;
 }
 
 /** Returns the rules that now apply to `container` in the given workload or image, including the exceptions. */
@@ -572,7 +561,7 @@ function whyRestricted(
   return {
     why: `${start}. With shells: Deny, an application may start a shell only to run an allowed shell command, or if shellCallers lists the application`,
     exec,
-    remedy: `wait until the application has tried to start the shell, and then allow what the violation has recorded: ${pluginPrefix()} policy allow ${words.map(shellWord).join(' ')}`,
+    remedy: prose`wait until the application has tried to start the shell, and then allow what the violation has recorded: ${plugin`policy allow ${words}`}`,
   };
 }
 

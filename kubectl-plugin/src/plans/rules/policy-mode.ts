@@ -5,6 +5,8 @@ import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../../base/command.ts';
+import { prose } from '../../base/prose.ts';
 import { textOf, uncheckedPolicy } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -21,10 +23,9 @@ import {
 import { toExceptionChange } from '../../rules/policy-exceptions.ts';
 import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
 import { awaitEdit } from '../exception-waits.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, type Write } from '../plan.ts';
 import { describeUnknownDenials, previewDenials } from '../protect/protection-preview.ts';
-import { clusterScope } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../protect/namespace-policy.ts';
 import { warnOfRecordings } from '../protect/recording.ts';
 import { previewRefusalsOf } from '../protect/refusal-preview.ts';
 import { findEntrypointHarm } from './entrypoint-refusal.ts';
@@ -51,7 +52,7 @@ export async function planMode(
       container !== undefined || ['', mode].includes(textOf(rules?.mode))
         ? []
         : {
-            warning: `container ${quote(each)} stays in ${quote(textOf(rules?.mode))} mode; change it with: ${pluginPrefix()} policy ${mode} ${name} --container ${each} -n ${target.namespace}`,
+            warning: prose`container ${quote(each)} stays in ${quote(textOf(rules?.mode))} mode; change it with: ${plugin`policy ${mode} ${name} --container ${each} -n ${target.namespace}`}`,
           },
   );
   const wait = awaitPolicy(target, { change });
@@ -179,11 +180,11 @@ function refuseManaged(policy: KubeObject, mode: PolicyMode): void {
   const manager = storedManagerOf(policy);
   if (manager === undefined) return;
   const message = `the mode of ClusterWorkloadPolicy ${quote(manager)} cannot be set for one namespace`;
-  const command = `${pluginPrefix()} ${mode === 'protect' ? '' : 'un'}protect ${clusterScope(manager)} --mode ${mode}`;
+  const command = plugin`${mode === 'protect' ? 'protect' : 'unprotect'} ${clusterWords(manager)} --mode ${mode}`;
   throw new PluginError(
     message,
     mode === 'protect'
-      ? `an administrator can add an exception with that mode, or switch all namespaces: ${command}`
-      : `an administrator can switch the namespace to monitor mode for a limited time: ${pluginPrefix()} unprotect namespace ${policy.metadata.namespace ?? ''} --for 1h --reason TEXT; or switch all namespaces: ${command}`,
+      ? prose`an administrator can add an exception with that mode, or switch all namespaces: ${command}`
+      : prose`an administrator can switch the namespace to monitor mode for a limited time: ${plugin`unprotect namespace ${policy.metadata.namespace ?? ''} --for 1h --reason TEXT`}; or switch all namespaces: ${command}`,
   );
 }

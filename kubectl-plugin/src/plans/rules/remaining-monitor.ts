@@ -17,19 +17,18 @@ import { isClusterPause } from '@runtime-enforcer/api/resources/temporary-except
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreApiError } from '@runtime-enforcer/kube/api-error';
+import { type Command, plugin } from '../../base/command.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeEnd } from '../../base/duration.ts';
 import { indentLine } from '../../base/line.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { anyPolicyOf } from '../../cluster/objects.ts';
 import { formatParagraphs, joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { monitorCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
 import { fetchCheckedContainers, findCovered } from '../../model/exception-coverage.ts';
 import { readOrigins } from '../../model/lasting-scope.ts';
 import type { Shortfall } from '../plan.ts';
-import { clusterScope } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../protect/namespace-policy.ts';
 import { toProtectWords } from '../protect/readiness-steps.ts';
 import type { ChangedPolicy } from './exception-notes.ts';
 import type { RuleSource } from './rule-source.ts';
@@ -128,7 +127,7 @@ function describeClusterMode({ object, holder, policy }: RuleSource, container: 
     return mode === 'monitor' ? [{ text }] : [];
   }
   if (anyPolicyOf(object).spec.mode === 'protect') return [];
-  const command = `${pluginPrefix()} protect ${clusterScope(holder.policy)} --mode protect`;
+  const command = plugin`protect ${clusterWords(holder.policy)} --mode protect`;
   return [{ text: WHOLE_POLICY, commands: [command] }];
 }
 
@@ -142,18 +141,17 @@ function describeException({ policy, handle }: RuleSource, exception: PolicyExce
 }
 
 /** Returns the command that ends the monitor mode of an exception, or undefined if the user has to edit the policy. */
-function findEndingCommand(policy: WorkloadPolicy, exception: PolicyException): string | undefined {
+function findEndingCommand(policy: WorkloadPolicy, exception: PolicyException): Command | undefined {
   const { namespace, workload, image, container, until } = exception;
-  if (isClusterPause(exception))
-    return `${pluginPrefix()} unprotect ${clusterScope(managerOf(policy) ?? '')} --for 0`;
+  if (isClusterPause(exception)) return plugin`unprotect ${clusterWords(managerOf(policy) ?? '')} --for 0`;
   if (namespace === undefined) return undefined;
   if (until === undefined)
     return (workload ?? image) === undefined ? undefined : protectCommand(policy, exception);
   if (!isTemporaryMonitor(exception) || (image ?? container) !== undefined) return undefined;
   if (workload !== undefined) return monitorCommand(policyOperand(policy), namespace, workload, '0');
-  return `${pluginPrefix()} unprotect namespace ${namespace} --for 0`;
+  return plugin`unprotect namespace ${namespace} --for 0`;
 }
 
-function protectCommand(policy: WorkloadPolicy, scope: ExceptionScope): string {
-  return `${pluginPrefix()} ${toProtectWords(policy, scope).map(shellWord).join(' ')}`;
+function protectCommand(policy: WorkloadPolicy, scope: ExceptionScope): Command {
+  return plugin`${toProtectWords(policy, scope)}`;
 }

@@ -10,6 +10,8 @@ import {
   settingsIn,
 } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { kubectl, plugin } from '../../base/command.ts';
+import { prose, type Prose } from '../../base/prose.ts';
 import { describeLink, followLink } from '../../evidence/links.ts';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
@@ -27,7 +29,6 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { describeCosts, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import type { Sentence } from '../../base/line.ts';
 import { PluginError, validValue } from '../../base/plugin-error.ts';
 import { isWarning, type Note, type Terminal } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -58,7 +59,6 @@ import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { listCopies } from '../../model/protection-facts.ts';
-import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
   ['allow', 'add'],
@@ -78,7 +78,7 @@ export interface RuleRequest {
    * Checks the policy as it will be after the change, and returns warnings. Throws a PluginError if the change is
    * useless.
    */
-  readonly review?: (after: WorkloadPolicy) => readonly (string | Sentence)[];
+  readonly review?: (after: WorkloadPolicy) => readonly Prose[];
   /**
    * Makes the report list what was added. It is set when the plugin chose the paths, and the user did not name them.
    */
@@ -230,7 +230,7 @@ function reviewEffect(
   source: RuleSource,
   { edit, edited, reach, flattened }: RuleEffect,
   review: RuleRequest['review'],
-): { readonly warnings: readonly (string | Sentence)[]; readonly withdrawn: readonly string[] } {
+): { readonly warnings: readonly Prose[]; readonly withdrawn: readonly string[] } {
   const before = toChangedPolicy(source, source.object, reach);
   const after = toChangedPolicy(source, edited ?? source.object, reach);
   if (edited === undefined && edit.plain.length === 0)
@@ -372,7 +372,7 @@ function onlyAdds({ handle, target }: RuleSource): PluginError {
     );
   return new PluginError(
     `this command writes exceptions, and an exception can only add to the rules of ${handle.title}`,
-    `to change the rules themselves: ${kubectlPrefix()} edit clusterworkloadpolicy ${handle.name}`,
+    prose`to change the rules themselves: ${kubectl`edit clusterworkloadpolicy ${handle.name}`}`,
   );
 }
 
@@ -436,7 +436,7 @@ function refuseFutileWithdrawal(
   if (other !== undefined)
     throw new PluginError(
       `${missing}, but ${other.text}`,
-      `to withdraw it from that exception: ${other.command}`,
+      prose`to withdraw it from that exception: ${other.command}`,
     );
   if (
     !hasNoSettings(settingsInForce(result, first.wanted, clusterNowMs())) &&
@@ -444,19 +444,19 @@ function refuseFutileWithdrawal(
   )
     throw onlyAdds(source);
   const { allowed } = executables;
-  const list = `list the exceptions with: ${pluginPrefix()} policy exceptions -n ${source.target.namespace}`;
+  const list = prose`list the exceptions with: ${plugin`policy exceptions -n ${source.target.namespace}`}`;
   if (allowed === undefined || first.reach === 'same') throw new PluginError(missing, list);
   const denial = remedyCommand(source.policy, container, { denied: allowed }, scope);
-  throw new PluginError(missing, `${list}. To deny ${allowed.join(', ')}: ${denial}`);
+  throw new PluginError(missing, prose`${list}. To deny ${allowed.join(', ')}: ${denial}`);
 }
 
 /**
  * Warns if the end of a new temporary exception (`--for`) would not end what it allows. That happens if the policy's
  * own rules or another exception allow the same. Throws a PluginError if nothing at all would end.
  */
-function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): string[] {
+function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): Prose[] {
   const futile: PluginError[] = [];
-  const warnings: string[] = [];
+  const warnings: Prose[] = [];
   for (const exception of granted) {
     if (exception.until === undefined) continue;
     const endMs = Date.parse(exception.until);
@@ -467,8 +467,8 @@ function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): 
     const remedy =
       other === undefined
         ? 'first remove it from the rules of the policy'
-        : `first withdraw it from that exception: ${other.command}`;
-    warnings.push(`${problem}; ${remedy}`);
+        : prose`first withdraw it from that exception: ${other.command}`;
+    warnings.push(prose`${problem}; ${remedy}`);
     if (hasSettings(staying, settingsIn(exception))) futile.push(new PluginError(problem, remedy));
   }
   if (futile[0] !== undefined && futile.length === granted.length) throw futile[0];
@@ -478,10 +478,10 @@ function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): 
 /**
  * Returns a warning for each further exception that still contains a path or another rule which the user is removing.
  */
-function describeRemaining(result: ChangedPolicy, { withdrawals }: RuleEdit): Sentence[] {
+function describeRemaining(result: ChangedPolicy, { withdrawals }: RuleEdit): Prose[] {
   return withdrawals
     .flatMap(({ wanted }) => findOtherExceptions(result, wanted, clusterNowMs()))
-    .map(({ text, command }) => ({ text: `${text} too. To withdraw it from that exception:`, command }));
+    .map(({ text, command }) => prose`${text} too. To withdraw it from that exception: ${command}`);
 }
 
 function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: readonly Note[]): string {
@@ -558,7 +558,7 @@ function* findWarnings(
   before: WorkloadPolicy,
   after: WorkloadPolicy,
   changes: readonly RuleChange[],
-): Generator<string | Sentence> {
+): Generator<Prose> {
   for (const change of changes) yield* changeWarnings(change, allRules(after.spec));
   for (const { verb, container, settings } of changes) {
     const scope = { container: container === OTHER_CONTAINERS ? undefined : container };
@@ -567,7 +567,7 @@ function* findWarnings(
       const text = describeLink(path, link);
       const command = link.target && remedyCommand(after, container, { allowed: [link.target] });
       if (text !== undefined && !settings.allowed?.includes(link.target ?? link.possible[0] ?? path))
-        yield command === undefined ? text : { text: `${text}. To allow the target of the link:`, command };
+        yield command === undefined ? text : prose`${text}. To allow the target of the link: ${command}`;
     }
   }
   for (const { verb, container, settings } of changes) {

@@ -3,6 +3,8 @@
 // workloads, so they are written such that the sync removes them too. `cluster/applied-fields.ts` explains how.
 import { isDeepStrictEqual } from 'node:util';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../../base/command.ts';
+import { prose, type Prose } from '../../base/prose.ts';
 import { recordOf, type Stored } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import {
@@ -14,7 +16,6 @@ import {
 } from '../../cluster/applied-fields.ts';
 import { findTool, toFileLines } from '../../cluster/git-managers.ts';
 import type { ObjectHandle } from '../../cluster/objects.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import type { Plan } from '../plan.ts';
 import { withRulesSince } from '../protect/unseen-starts.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
@@ -61,13 +62,13 @@ export function describeNextApply(
   { title, name, namespace }: ObjectHandle,
   before: Stored,
   after: KubeObject,
-): string[] {
+): Prose[] {
   if (findTool(before) !== undefined || findApplier(before) !== undefined || !hasApplyRecord(before))
     return [];
   if (findChangedRules(before, after).length === 0) return [];
-  const operands = before.metadata.namespace === undefined ? '-A' : `${name} -n ${namespace}`;
+  const operands = before.metadata.namespace === undefined ? '-A' : [name, '-n', namespace];
   return [
-    `${title} was applied from a file, and the next "kubectl apply" of that file removes these rules. To get the updated file: ${pluginPrefix()} export ${operands}`,
+    prose`${title} was applied from a file, and the next "kubectl apply" of that file removes these rules. To get the updated file: ${plugin`export ${operands}`}`,
   ];
 }
 

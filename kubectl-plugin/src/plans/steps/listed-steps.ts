@@ -1,11 +1,13 @@
 // Builds the list of workloads that the command `workloads` and the browser page show, each with its next step.
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
-import { pluginPrefix, withoutPluginName } from '../../base/programs.ts';
+import { plugin } from '../../base/command.ts';
+import { formatProse } from '../../base/prose.ts';
+import { withoutPluginName } from '../../base/programs.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import type { AbsentWorkload } from '../../forecast/absent-workloads.ts';
 import { formatStep, type ListedReadiness, type ListedStep } from '../../forecast/readiness-report.ts';
-import { formatClusterCommand, shellWord } from '../../output/shell-word.ts';
+import { formatClusterCommand } from '../../output/shell-word.ts';
 import { formatNotes, hasNote } from '../../model/workload-notes.ts';
 import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
 import { describeCommit } from '../../views/workloads/binding-step.ts';
@@ -143,7 +145,7 @@ function adviseWaiting(
   const words = toWords(toEvidenceStep(denial), restarted.row);
   const warning = {
     text: `The workload must start a new pod before it can become ready for protect mode, but ${describeInNewPod(denial)}. Check that program before you restart the workload:`,
-    commands: [[pluginPrefix(), ...words.map(shellWord)].join(' ')],
+    commands: [formatProse(plugin`${words}`)],
   };
   // The last paragraph suggests the restart. An earlier paragraph says that the advice is for another workload.
   const warned = { ...step, advice: [...step.advice.slice(0, -1), warning] };

@@ -3,13 +3,13 @@
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { kubectl, plugin } from '../../base/command.ts';
+import { prose } from '../../base/prose.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { GUARD_BINDINGS, isControllerDown, PRODUCT_SELECTOR } from '../../cluster/components.ts';
 import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import type { Plan, PlanStep } from '../plan.ts';
-import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
-import { clusterScope } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../protect/namespace-policy.ts';
 import { FOR_AN_HOUR } from './remaining-denials.ts';
 
 const GUARD_SUFFIX = '-managed-policy';
@@ -50,17 +50,20 @@ export function failWithManualSwitch(client: ApiClient, name: string, canPause: 
       ignoreForbidden,
     );
     const guards = bindings?.map(({ metadata }) => metadata.name) ?? [`runtime-enforcer${GUARD_SUFFIX}`];
+    const patch = kubectl`patch -f - --type merge -p ${'{"spec":{"mode":"monitor"}}'}`;
     const commands = [
       ...guards
         .filter((each) => each.endsWith(GUARD_SUFFIX))
-        .map((each) => `${kubectlPrefix()} delete validatingadmissionpolicybinding ${each}`),
-      `${kubectlPrefix()} get workloadpolicies -A -l ${CLUSTER_POLICY_LABEL}=${name} -o yaml | ${kubectlPrefix()} patch -f - --type merge -p ${shellWord('{"spec":{"mode":"monitor"}}')}`,
+        .map((each) => kubectl`delete validatingadmissionpolicybinding ${each}`),
+      kubectl`get workloadpolicies -A -l ${CLUSTER_POLICY_LABEL}=${name} -o yaml | ${patch}`,
     ];
-    const pause = `to stop the denials for an hour: ${pluginPrefix()} unprotect ${clusterScope(name)} ${FOR_AN_HOUR}\n`;
+    const pause = prose`to stop the denials for an hour: ${plugin`unprotect ${clusterWords(name)} ${FOR_AN_HOUR}`}\n`;
     throw new PluginError(
       `ClusterWorkloadPolicy ${quote(name)} still denies programs, because no controller is ready to update its copies in the namespaces`,
-      `${canPause ? pause : ''}to stop the denials without a time limit, switch the copy of the cluster policy in each namespace to monitor mode yourself, with the following commands. The recorded violations are kept:`,
-      { commands },
+      {
+        text: prose`${canPause ? pause : ''}to stop the denials without a time limit, switch the copy of the cluster policy in each namespace to monitor mode yourself, with the following commands. The recorded violations are kept:`,
+        commands,
+      },
     );
   }
   return { write: fail, isDependent: true };

@@ -8,10 +8,11 @@ import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/clus
 import { isClusterPause, temporaryDigestOf } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { prose } from '../../base/prose.ts';
+import { plugin } from '../../base/command.ts';
 import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeEnd } from '../../base/duration.ts';
 import { PluginError } from '../../base/plugin-error.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import {
   type Change,
@@ -27,7 +28,7 @@ import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/deni
 import { listCopies } from '../../model/protection-facts.ts';
 import { type Plan, reporting, saying, type Wait, type Write } from '../plan.ts';
 import { toCopyChange, toUpdatedCopy } from '../policy-copies.ts';
-import { clusterScope } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../protect/namespace-policy.ts';
 import { awaitClusterPolicy, UNDONE_REMEDY } from '../waits.ts';
 import { isControllerDown } from '../../cluster/components.ts';
 import { withoutFutileWaits } from './break-glass.ts';
@@ -63,10 +64,10 @@ export async function planClusterPause(
   const following = [planCopies(target), awaitPause(target, isMissing)];
   if (until !== undefined) {
     const what = `${title} to monitor mode in all its namespaces until ${describeEnd(until, clusterNowMs())}`;
-    const ending = `${pluginPrefix()} unprotect ${clusterScope(name)} --for 0`;
+    const ending = plugin`unprotect ${clusterWords(name)} --for 0`;
     return await withoutFutileWaits(client, {
       steps: [{ write, ...reporting('Switched', 'switch', what) }, ...following],
-      next: [`The temporary monitor mode ends by itself. To end it now: ${ending}`],
+      next: [prose`The temporary monitor mode ends by itself. To end it now: ${ending}`],
       findShortfall,
     });
   }
@@ -99,7 +100,7 @@ function planCopies({ client, title, get }: ObjectHandle): Write {
     if (left?.length === 0) return;
     const namespaces = left?.map(({ metadata }) => metadata.namespace) ?? ['its namespaces'];
     throw new PluginError(
-      `the change of ${title} has not reached ${shortList(namespaces, 'policy list -A')}, because no controller is ready, and the plugin could not update the policy's copies`,
+      prose`the change of ${title} has not reached ${shortList(namespaces, plugin`policy list -A`)}, because no controller is ready, and the plugin could not update the policy's copies`,
       describeCopyPermission(),
     );
   }

@@ -5,6 +5,8 @@ import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names'
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../../base/command.ts';
+import { prose } from '../../base/prose.ts';
 import { listOf, unchecked } from '../../base/kube-types.ts';
 import type { Attempt } from '../../base/poll.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -24,14 +26,13 @@ import { failWithManualSwitch } from './break-glass.ts';
 import { describeLost, findLost, findLostCopies } from '../rules/lost-violations.ts';
 import { CONTINUE, type Plan, type Progress, reporting, saying, type PlanStep } from '../plan.ts';
 import { reportMode } from '../rules/policy-mode.ts';
-import { clusterScope } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../protect/namespace-policy.ts';
 import { awaitClusterPolicy, createControllerTimeout } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { toUpdatedCopy } from '../policy-copies.ts';
 import { findRemainingDenials } from './remaining-denials.ts';
 import { listPolicies, listCopies } from '../../model/protection-facts.ts';
 import { withMarkForPause } from '../protect/privileged-refusal.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
 const CONFIRMATION_MS = 30_000;
@@ -96,7 +97,7 @@ function planClusterMonitoring({ target, existing, outage }: ClusterRelease): Pl
         ? [`This stops the denials of ${title} in all its namespaces.`, ...CONTINUE]
         : undefined,
     steps: [{ write, ...reportMode(title, 'monitor') }, ...confirmation],
-    next: [`To deny again: ${pluginPrefix()} protect ${clusterScope(name)} --mode protect`],
+    next: [prose`To deny again: ${plugin`protect ${clusterWords(name)} --mode protect`}`],
   };
 }
 
@@ -104,9 +105,9 @@ async function planClusterDeletion({ target, existing, outage }: ClusterRelease)
   const covered = await listCoveredNamespaces(target);
   const notes: Note[] = [];
   if (covered.length > 0) {
-    const where = `${counted(covered.length, 'namespace')}: ${shortList(covered, 'policy list -A')}`;
+    const where = prose`${counted(covered.length, 'namespace')}: ${shortList(covered, plugin`policy list -A`)}`;
     notes.push({
-      warning: `this deletes the policy with its exceptions and violations. The policy applies to ${where}`,
+      warning: prose`this deletes the policy with its exceptions and violations. The policy applies to ${where}`,
     });
   }
   notes.push(...(await describeLostCopies(target, () => true)));
@@ -114,7 +115,7 @@ async function planClusterDeletion({ target, existing, outage }: ClusterRelease)
     const left = await listCoveredNamespaces(target);
     if (left.length === 0) return { done: ['The policy no longer applies to any namespace.'] };
     const timeout = createControllerTimeout(
-      `the deleted policy is still in force in these namespaces: ${shortList(left, 'policy list -A')}`,
+      prose`the deleted policy is still in force in these namespaces: ${shortList(left, plugin`policy list -A`)}`,
     );
     // Only the controller deletes the copies in the namespaces, so waiting cannot help while it is down.
     if (outage !== undefined) throw timeout;
@@ -210,7 +211,7 @@ function stopDenials(target: ObjectHandle, { spec, status }: KubeObject): readon
       done: [],
       notes: [
         {
-          warning: `some nodes have not confirmed the change, and may still deny programs. To check the nodes: ${pluginPrefix()} doctor`,
+          warning: prose`some nodes have not confirmed the change, and may still deny programs. To check the nodes: ${plugin`doctor`}`,
         },
       ],
     };

@@ -2,12 +2,11 @@
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { plugin } from '../../base/command.ts';
 import { PluginError } from '../../base/plugin-error.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { ignoreForbidden } from '../../cluster/objects.ts';
 import { policyName } from '../../cluster/resource-names.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { listPolicies } from '../../model/protection-facts.ts';
 import { findMissingCopies } from './missing-copies.ts';
@@ -30,10 +29,11 @@ export async function findMissingCopyError(
   const manager = managerOf(copy) ?? '';
   if (![manager, copy.metadata.name].includes(policyName(operand))) return undefined;
   const scope = workload ? [workloadOperand(workload), '-n', namespace] : ['namespace', namespace];
-  const words = ['unprotect', ...scope, '--for', time, '--reason', reason];
   return new PluginError(
     `ClusterWorkloadPolicy ${quote(manager)} applies in namespace ${quote(namespace)}, but this command needs the policy's copy there, which is missing because no controller is ready, or because the API server rejects it`,
-    `"unprotect --for" needs no copy. It starts or ends temporary monitor mode in all policies of the ${workload ? 'workload' : 'namespace'}:`,
-    { commands: [[pluginPrefix(), ...words.map(shellWord)].join(' ')] },
+    {
+      text: `"unprotect --for" needs no copy. It starts or ends temporary monitor mode in all policies of the ${workload ? 'workload' : 'namespace'}:`,
+      commands: [plugin`unprotect ${scope} --for ${time} --reason ${reason}`],
+    },
   );
 }

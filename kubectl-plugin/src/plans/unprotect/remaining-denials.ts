@@ -6,21 +6,20 @@ import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { prose } from '../../base/prose.ts';
+import { plugin } from '../../base/command.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { listPolicies } from '../../model/protection-facts.ts';
 import { ignoreForbidden } from '../../cluster/objects.ts';
 import { named, shortList } from '../../output/named.ts';
-import { formatParagraphs } from '../../output/paragraphs.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import type { Shortfall } from '../plan.ts';
-import { clusterScope } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../protect/namespace-policy.ts';
 import { findMissingCopies } from './missing-copies.ts';
 import { ClusterReader } from '../../cluster/cluster-reader.ts';
 import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
 
-export const FOR_AN_HOUR = '--for 1h --reason incident';
+export const FOR_AN_HOUR = ['--for', '1h', '--reason', 'incident'];
 
 /** What the user has named: the whole cluster, some namespaces, or some workloads. */
 export type PausedScope =
@@ -62,11 +61,11 @@ export async function findRemainingDenials(
   if (denials.length === 0) return undefined;
   const titles = [...new Set(denials.map(({ policy }) => titleOf(policy)))];
   const commands = listOperands(scope, denials).map(
-    (operands) => `${pluginPrefix()} unprotect ${operands} ${FOR_AN_HOUR}`,
+    (operands) => plugin`unprotect ${operands} ${FOR_AN_HOUR}`,
   );
   return {
-    problem: `programs are still denied by ${shortList(titles, 'policy list -A')}`,
-    details: formatParagraphs([{ text: 'To stop those denials for an hour:', commands }]),
+    problem: prose`programs are still denied by ${shortList(titles, plugin`policy list -A`)}`,
+    details: [{ text: 'To stop those denials for an hour:', commands }],
   };
 }
 
@@ -120,17 +119,17 @@ function narrowTo(scope: PausedScope, denial: Denial): Denial[] {
 }
 
 /** Returns the operands of the `unprotect --for` commands that stop the denials, and reach no further than `scope`. */
-function listOperands(scope: PausedScope, denials: readonly Denial[]): string[] {
+function listOperands(scope: PausedScope, denials: readonly Denial[]): string[][] {
   const byNamespace = Map.groupBy(denials, ({ policy }) => policy.metadata.namespace);
   if (scope.kind === 'workloads')
     return Array.from(byNamespace, ([namespace, own]) => {
-      const operands = own.flatMap(({ workload }) => (workload ? shellWord(workloadOperand(workload)) : []));
-      return `${[...new Set(operands)].join(' ')} -n ${namespace}`;
+      const operands = own.flatMap(({ workload }) => (workload ? workloadOperand(workload) : []));
+      return [...new Set(operands), '-n', namespace];
     });
   const [manager, ...others] = new Set(denials.map(({ policy }) => managerOf(policy)));
   if (scope.kind === 'cluster' && manager !== undefined && others.length === 0)
-    return [clusterScope(manager)];
-  return [`namespace ${[...byNamespace.keys()].join(' ')}`];
+    return [clusterWords(manager)];
+  return [['namespace', ...byNamespace.keys()]];
 }
 
 function titleOf(policy: WorkloadPolicy): string {

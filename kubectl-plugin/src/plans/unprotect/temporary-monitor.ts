@@ -17,6 +17,8 @@ import { UsageError } from '@runtime-enforcer/api/base/errors';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { plugin } from '../../base/command.ts';
+import { prose, type Prose } from '../../base/prose.ts';
 import { describeEnd, parseEnd, toTimestamp } from '../../base/duration.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { inNamespace } from '../../output/named.ts';
@@ -35,11 +37,10 @@ import {
 import { toTemporaryChange } from '../../rules/policy-exceptions.ts';
 import { describeUserRole } from '../../base/error-text.ts';
 import { toCopyChange } from '../policy-copies.ts';
-import { clusterScope } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../protect/namespace-policy.ts';
 import { isControllerDown } from '../../cluster/components.ts';
 import { findMissingCopies, isMissingCopy } from './missing-copies.ts';
 import { awaitEdit } from '../exception-waits.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import {
   saying,
   toWarnings,
@@ -133,7 +134,7 @@ export async function planTemporaryMonitor(
   connection: Connection,
   places: readonly MonitorTarget[],
   request: MonitorRequest,
-  scope: string,
+  scope: readonly string[],
 ): Promise<Plan> {
   const now = clusterNow();
   const isClosing = parseEnd(request.time, now) === undefined;
@@ -142,7 +143,7 @@ export async function planTemporaryMonitor(
   const openingsOf = (policy: WorkloadPolicy) =>
     exceptionsOf(policy).filter((each) => isTemporaryMonitor(each) && !hasEnded(each, now.getTime()));
   const parts: PolicyOpening[] = [];
-  const notes: string[] = [];
+  const notes: Prose[] = [];
   const closed: PolicyChange[] = [];
   for (const { namespace, workload, policies } of places) {
     const place = workload === undefined ? { namespace } : { namespace, workload };
@@ -203,7 +204,7 @@ export async function planTemporaryMonitor(
     next: isClosing
       ? []
       : [
-          `The temporary monitor mode ends by itself. To end it now: ${pluginPrefix()} unprotect ${scope} --for 0`,
+          prose`The temporary monitor mode ends by itself. To end it now: ${plugin`unprotect ${scope} --for 0`}`,
         ],
   };
 }
@@ -268,7 +269,7 @@ function describeOther(
   policy: WorkloadPolicy,
   other: PolicyException,
   wanted: MonitorScope & Opening,
-): string | undefined {
+): Prose | undefined {
   const { namespace, workload, container, image, until = '' } = other;
   const overlaps = containsScope(other, wanted) || containsScope(wanted, other);
   if (!overlaps || (wanted.until !== undefined && Date.parse(until) <= Date.parse(wanted.until)))
@@ -276,11 +277,11 @@ function describeOther(
   const text = `${describeScope(other)} stays in monitor mode until ${until}`;
   if ((container ?? image) !== undefined) return text;
   if (namespace === undefined)
-    return `${text}. To end that now: ${pluginPrefix()} unprotect ${clusterScope(managerOf(policy) ?? '')} --for 0`;
+    return prose`${text}. To end that now: ${plugin`unprotect ${clusterWords(managerOf(policy) ?? '')} --for 0`}`;
   const command = workload
     ? monitorCommand(policyOperand(policy), namespace, workload, '0')
-    : `${pluginPrefix()} unprotect namespace ${namespace} --for 0`;
-  return `${text}. To end that now: ${command}`;
+    : plugin`unprotect namespace ${namespace} --for 0`;
+  return prose`${text}. To end that now: ${command}`;
 }
 
 /**

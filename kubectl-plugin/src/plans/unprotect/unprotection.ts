@@ -7,6 +7,8 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ViolationItem } from '@runtime-enforcer/api/status/violations/violation-rows';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../../base/command.ts';
+import { distinct, prose, type Prose } from '../../base/prose.ts';
 import { type Stored, uncheckedPolicy } from '../../base/kube-types.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import {
@@ -22,8 +24,7 @@ import {
 import { named, shortList } from '../../output/named.ts';
 import { listPolicies } from '../../model/protection-facts.ts';
 import { describeLost, findLost } from '../rules/lost-violations.ts';
-import { clusterScope, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
-import { pluginPrefix } from '../../base/programs.ts';
+import { clusterWords, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
 import { CONTINUE, type Plan, reporting, saying, type PlanStep, tryingAll, type Write } from '../plan.ts';
 import { planMode } from '../rules/policy-mode.ts';
 import { awaitPolicy } from '../waits.ts';
@@ -43,7 +44,7 @@ export async function planNamespaceRelease(
   namespaces: readonly string[],
 ): Promise<Plan> {
   const steps: PlanStep[] = [];
-  const notes: string[] = [];
+  const notes: Prose[] = [];
   const lost: ViolationItem[] = [];
   const effects: string[] = [];
   for (const namespace of namespaces) {
@@ -64,7 +65,7 @@ export async function planNamespaceRelease(
       if (ended.isDeleted) lost.push(...findLost(policyOrOutlineOf(policy), undefined));
     }
     notes.push(
-      ...new Set(policies.flatMap((each) => (ending.includes(each) ? [] : (describeRemaining(each) ?? [])))),
+      ...distinct(policies.flatMap((each) => (ending.includes(each) ? [] : (describeRemaining(each) ?? [])))),
     );
   }
   const question = effects.length > 0 ? ([...effects, ...CONTINUE] as const) : undefined;
@@ -107,14 +108,14 @@ async function endBinding(
   return { steps: [...steps, { write: target.remove, isDependent: true, ...report }], isDeleted: true };
 }
 
-function describeRemaining(policy: Stored): string | undefined {
+function describeRemaining(policy: Stored): Prose | undefined {
   const manager = storedManagerOf(policy);
   if (manager !== undefined)
     return `ClusterWorkloadPolicy ${quote(manager)} still applies. An administrator can change its namespace selector, or add an exception.`;
   const { name, namespace = '' } = policy.metadata;
   const { allPods, namespaceDefault } = bindingOf(policy);
   const remaining = `WorkloadPolicy ${quote(name)} still applies. To stop applying this policy`;
-  if (allPods === true) return `${remaining}: ${pluginPrefix()} unprotect namespace ${namespace}`;
+  if (allPods === true) return prose`${remaining}: ${plugin`unprotect namespace ${namespace}`}`;
   return namespaceDefault === true
     ? `${remaining}, remove its field spec.binding.namespaceDefault.`
     : undefined;
@@ -154,8 +155,8 @@ export async function planNamespaceMonitoring(
       ),
     next: denying.map(({ metadata: { name, namespace }, spec }) =>
       spec.binding.allPods === true
-        ? `To deny again: ${pluginPrefix()} protect namespace ${namespace} --mode protect`
-        : `To deny again: ${pluginPrefix()} policy protect ${name} -n ${namespace}`,
+        ? prose`To deny again: ${plugin`protect namespace ${namespace} --mode protect`}`
+        : prose`To deny again: ${plugin`policy protect ${name} -n ${namespace}`}`,
     ),
   };
 }
@@ -164,20 +165,16 @@ export async function planNamespaceMonitoring(
  * Returns messages about those of the given policies of namespaces and of the cluster that deny execs, with the commands
  * that stop them.
  */
-export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly string[] {
+export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly Prose[] {
   const denying = [...new Set(policies)].filter(({ spec }) => hasProtectMode(spec));
-  const groups = Map.groupBy(denying, (policy) => {
-    const manager = managerOf(policy);
-    return manager === undefined ? 'namespace' : clusterScope(manager);
-  });
-  return Array.from(groups, ([scope, group]) => {
+  return Array.from(Map.groupBy(denying, managerOf), ([manager, group]) => {
     const names = [...new Set(group.map(({ metadata }) => metadata.namespace))];
     const where = `${names.length === 1 ? 'namespace' : 'the namespaces'} ${shortList(names)}`;
-    const stop = (operands: string) =>
-      `To stop those denials too: ${pluginPrefix()} unprotect ${operands} --mode monitor`;
-    if (scope === 'namespace')
-      return `A policy for all pods still denies execs in ${where}. ${stop(`namespace ${names.join(' ')}`)}`;
-    return `A cluster policy still denies execs in ${where}. ${stop(scope)}`;
+    const [policy, operands] =
+      manager === undefined
+        ? ['A policy for all pods', ['namespace', ...names]]
+        : ['A cluster policy', clusterWords(manager)];
+    return prose`${policy} still denies execs in ${where}. To stop those denials too: ${plugin`unprotect ${operands} --mode monitor`}`;
   });
 }
 

@@ -1,5 +1,6 @@
 // Builds the plan of `policy monitor --workload --for`, which switches a workload to monitor mode in one policy for a
 // limited time. The workload does not have to exist yet.
+import { prose } from '../../base/prose.ts';
 import { RECORDING_COST } from '../../advice/adviser.ts';
 import { isTrial, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
@@ -25,7 +26,6 @@ import { describePolicy, findPolicy } from '../../cluster/policy-lookup.ts';
 import { policyName } from '../../cluster/resource-names.ts';
 import { containerNames } from '../../cluster/workloads.ts';
 import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { toTemporaryChange, workloadOperand } from '../../rules/policy-exceptions.ts';
 import { monitorCommand, recordingCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
@@ -67,7 +67,7 @@ export async function planWorkloadMonitor(
       `${describePolicy(stored)} is a trial, which only reports and has no mode to change`,
     );
   const places = [{ namespace, workload, policies: [policy] }];
-  const plan = await withoutFutileWaits(client, await planTemporaryMonitor(connection, places, request, ''));
+  const plan = await withoutFutileWaits(client, await planTemporaryMonitor(connection, places, request, []));
   const isOpened = until !== undefined && plan.next !== undefined;
   if (!isOpened) return plan;
 
@@ -139,9 +139,9 @@ async function describeReach(
     const applies = other.spec.binding.allPods === true || bound.has(name);
     if (name === opened.metadata.name || !applies || isTrial(other)) continue;
     if (rulesOfWorkload(other, workload, clusterNowMs()).mode !== 'protect') continue;
+    const command = monitorCommand(policyOperand(other), namespace, workload, time).with('--reason', reason);
     notes.push({
-      warning: `policy ${managerOf(other) ?? name} still denies programs in this workload. To switch that policy to monitor mode too:`,
-      command: `${monitorCommand(policyOperand(other), namespace, workload, time)} --reason ${shellWord(reason)}`,
+      warning: prose`policy ${managerOf(other) ?? name} still denies programs in this workload. To switch that policy to monitor mode too: ${command}`,
     });
   }
   return notes;

@@ -15,6 +15,8 @@ import {
   SWITCH_NAMES,
 } from '@runtime-enforcer/api/resources/rule-settings';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { plugin } from '../../base/command.ts';
+import { formatProse, prose } from '../../base/prose.ts';
 import { deniedExecs } from '../../forecast/denied-execs.ts';
 import { isReported, rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -35,10 +37,11 @@ import { describeEffects, describeSwitches } from './rule-effects.ts';
 import type { ViolationGroup } from './violation-groups.ts';
 import { reportingOf, toViolationPage } from './violation-view.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 
 function describeUnreported(): string {
-  return `No node has reported this policy yet. If this message stays, run ${pluginPrefix()} doctor.`;
+  return formatProse(
+    prose`No node has reported this policy yet. If this message stays, run ${plugin`doctor`}.`,
+  );
 }
 
 /**

@@ -1,3 +1,5 @@
+import { formatProse } from '../../base/prose.ts';
+import { plugin } from '../../base/command.ts';
 import { oncePerObject } from '../../base/memoize.ts';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import {
@@ -28,7 +30,6 @@ import type { LearningFindings } from '../../plans/proposals/promotion.ts';
 import type { ObjectRef } from '../../cluster/objects.ts';
 import { matching, toPaged } from './paging.ts';
 import type { Route } from './route.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { refOfProposal } from '../../model/namespace.ts';
 
 export interface LearnedEntry {
@@ -99,12 +100,15 @@ export function describeFindings({ proposal, containers, varied }: LearningFindi
 }
 
 function describeLearningGaps(coverage: ContainerCoverage, { namespace, name }: ObjectRef): string[] {
-  const command = `${pluginPrefix()} proposal review ${name} -n ${namespace} --add-draft`;
+  const command = plugin`proposal review ${name} -n ${namespace} --add-draft`;
   return [
     ...describeGaps(coverage, 'choose "Add program"').map(
       (gap) => `container ${coverage.containerName}: ${gap}`,
     ),
-    ...volumeGaps([coverage], `To add further programs that the image is likely to start, run: ${command}`),
+    ...volumeGaps(
+      [coverage],
+      `To add further programs that the image is likely to start, run: ${formatProse(command)}`,
+    ),
   ];
 }
 

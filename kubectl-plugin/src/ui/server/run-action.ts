@@ -4,6 +4,7 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { isProse } from '../../base/prose.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { type Line, toPlainText, toVerbatimLines } from '../../base/line.ts';
 import { reportError } from '../../base/error-text.ts';
@@ -89,13 +90,15 @@ export async function runAction(
     interactive: false,
     write: (text) => void output.push(...toVerbatimLines(text).map(toPlainText)),
     print(line) {
-      output.push(toPlainText(line));
-      onOutput?.(toPlainText(line));
+      for (const text of toPlainText(line).split('\n')) {
+        output.push(text);
+        onOutput?.(text);
+      }
     },
     progress: (line) => onOutput?.(toPlainText(line)),
     note: (line) => void notes.push(...toPageLines(line)),
-    warn({ warning, command, onPage, details = [] }) {
-      const lines = [{ text: warning, command, onPage }, ...details].flatMap(toPageLines);
+    warn({ warning, commands, onPage, details = [] }) {
+      const lines = [{ text: warning, commands, onPage }, ...details].flatMap(toPageLines);
       if (lines.length > 0) warnings.push(lines);
     },
     ask: () => Promise.resolve(undefined),
@@ -131,7 +134,7 @@ export async function runAction(
       if (missed === undefined) continue;
       const details = missed.details.flatMap(toPageLines);
       if (guarded.writes().changes.length === 0) throw new PluginError(missed.problem, details.join('\n'));
-      shortfall.push(missed.problem, ...details);
+      shortfall.push(toPlainText(missed.problem), ...details);
     }
   } catch (cause) {
     const isStopped =
@@ -150,12 +153,14 @@ export async function runAction(
 /** Returns the text of a line for the page, or nothing if the line is only for the command line. */
 function toPageLines(line: Line): string[] {
   const onPage = typeof line === 'object' && 'onPage' in line ? line.onPage : undefined;
-  return onPage === '' ? [] : [onPage ?? toPlainText(line)];
+  return onPage === '' ? [] : toPlainText(onPage ?? line).split('\n');
 }
 
 function describeFailure(error: unknown): string[] {
-  const isReworded = error instanceof PluginError && error.remedyOnPage !== undefined;
-  const shown = isReworded ? new PluginError(error.message, error.remedyOnPage, error) : error;
+  const remedy = error instanceof PluginError && !isProse(error.remedy) && error.remedy;
+  const shown = remedy
+    ? new PluginError(error.problem, { ...remedy, text: remedy.onPage ?? remedy.text })
+    : error;
   return reportError(shown).lines.map(toPlainText);
 }
 
@@ -272,7 +277,7 @@ async function planClosing(
     connection,
     [{ namespace, workload, policies }],
     { time: '0', reason: undefined },
-    '',
+    [],
   );
   return { ...plan, steps: steps.filter((step) => !('isDependent' in step)) };
 }

@@ -4,6 +4,8 @@ import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { plugin } from '../../base/command.ts';
+import { formatProse, prose, type Prose } from '../../base/prose.ts';
 import { counted, named } from '../../output/named.ts';
 import { READINESS_VALUES } from '../../forecast/readiness-report.ts';
 import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../views/words.ts';
@@ -29,7 +31,7 @@ import { formatCsv } from '../../output/csv.ts';
 import { CSV_COLUMNS } from '../../forecast/listed-workload.ts';
 import { STATES } from '../../model/workload-row.ts';
 import { describeRecentlyDisplaced } from '../../views/violations/displaced-violations.ts';
-import { currentClusterOptions, pluginPrefix } from '../../base/programs.ts';
+import { currentClusterOptions } from '../../base/programs.ts';
 
 /** The number of violations that the overview shows. */
 const SUMMARY_ROWS = 8;
@@ -63,7 +65,9 @@ export function toFrame(snapshot: ClusterSnapshot, route: Route, session: Sessio
     revision,
     failure,
     /** Messages that say why the view may be incomplete, for example because the user may not read a resource. */
-    notices: [...noticesOf(snapshot), ...noticesOfDisplaced(selectNamespaces(snapshot, route))],
+    notices: [...noticesOf(snapshot), ...noticesOfDisplaced(selectNamespaces(snapshot, route))].map((each) =>
+      formatProse(each),
+    ),
     /** The number of active violations, counted as the command `violations` lists them. */
     violations: namespaces.reduce((sum, { violations }) => sum + countViolations(violations), 0),
     proposals: namespaces.reduce((sum, { proposals }) => sum + proposals.length, 0),
@@ -76,10 +80,10 @@ function selectNamespaces({ namespaces = [] }: ClusterSnapshot, route: Route): r
   return namespaces.filter(({ name }) => route.namespace === '' || name === route.namespace);
 }
 
-function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterSnapshot): Generator<string> {
+function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterSnapshot): Generator<Prose> {
   if (namespaces === undefined) return;
   if (outage !== undefined)
-    yield `The states on this page are not confirmed: ${outage}. To find the cause, run ${pluginPrefix()} doctor.`;
+    yield prose`The states on this page are not confirmed: ${outage}. To find the cause, run ${plugin`doctor`}.`;
   if (forbidden.length > 0) yield `You may not watch ${forbidden.join(', ')}, so this page is incomplete.`;
   const unreadable = [
     ...clusterPolicies.filter((each) => each instanceof Error),
@@ -87,15 +91,15 @@ function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterS
   ];
   for (const { message } of unreadable.slice(0, SHOWN_ERRORS)) yield message;
   if (unreadable.length > SHOWN_ERRORS)
-    yield `${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read. To list them, run ${pluginPrefix()} workloads -A.`;
+    yield prose`${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read. To list them, run ${plugin`workloads -A`}.`;
 }
 
-function noticesOfDisplaced(models: readonly NamespaceModel[]): string[] {
+function noticesOfDisplaced(models: readonly NamespaceModel[]): Prose[] {
   const gaps = describeRecentlyDisplaced(models.flatMap(({ policies }) => policies));
-  const notices = gaps.slice(0, SHOWN_ERRORS).map((gap) => `Incomplete: ${gap}`);
+  const notices: Prose[] = gaps.slice(0, SHOWN_ERRORS).map((gap) => `Incomplete: ${gap}`);
   if (gaps.length > SHOWN_ERRORS)
     notices.push(
-      `This page leaves out ${counted(gaps.length - SHOWN_ERRORS, 'more notice')} about lost violations. To see them all, run ${pluginPrefix()} workloads -A.`,
+      prose`This page leaves out ${counted(gaps.length - SHOWN_ERRORS, 'more notice')} about lost violations. To see them all, run ${plugin`workloads -A`}.`,
     );
   return notices;
 }

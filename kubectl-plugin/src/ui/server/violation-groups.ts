@@ -16,6 +16,7 @@ import { modeOf } from '@runtime-enforcer/api/status/violations/violation-alerts
 import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violations/violation-rank';
 import { withRecordedArguments } from '@runtime-enforcer/api/status/violations/violation-rows';
 import { NamespaceEvidence } from '../../evidence/violation-evidence.ts';
+import { toPrintedMessage } from '../../output/paragraphs.ts';
 import type { Advice } from '../../advice/adviser.ts';
 import { findApplied } from '../../advice/outlets.ts';
 import type { NamespacePods } from '../../views/advice/attack-response.ts';
@@ -106,6 +107,7 @@ function toGroup(
       text: 'If the denials began with a new release of the workload, the following command explains how to collect all shell commands of the new release at once:',
       commands: [explainCommand(blocked.policy.metadata.namespace, blocked.exec)],
     });
+  const branches = evidence && open.length > 0 ? toBranches(evidence, steps.flat(), need, pods) : [];
   const isConfirmed = objections.every(({ policy }) => rolloutOf(policy) === 'ready');
   const modes = objections.map(({ policy, record }) =>
     modeOf(record, { spec: policy.spec, isTrial: isTrial(policy) }),
@@ -149,8 +151,7 @@ function toGroup(
      * Two sets of instructions: one in case the exec is an attack, and one in case the workload needs the program. The
      * list is empty if the policy now allows the exec.
      */
-    branches:
-      evidence === undefined || open.length === 0 ? [] : toBranches(evidence, steps.flat(), need, pods),
+    branches: branches.map(({ title, advice }) => ({ title, advice: advice.map(toPrintedMessage) })),
     danger: dangerOf(executable)?.why,
     /** The Kubernetes users who ran `kubectl exec` or `kubectl debug` in the container at the time of the violation. */
     users: distinct('matchedUsers'),

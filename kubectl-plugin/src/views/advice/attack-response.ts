@@ -1,5 +1,7 @@
 // Builds the advice on what to do if a violation is an attack. None of the suggested commands changes a policy or a
 // violation, or starts a program in the attacked container.
+import { kubectl, plugin } from '../../base/command.ts';
+import { distinct } from '../../base/prose.ts';
 import type { Advice } from '../../advice/adviser.ts';
 import { EVIDENCE_CONTAINER, findCopyObstacle } from '../../explain/debug-container.ts';
 import { subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
@@ -7,8 +9,6 @@ import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isFinished, labelsOf, type Pod } from '../../base/kube-types.ts';
 import type { Paragraph } from '../../output/paragraphs.ts';
-import { shellWord } from '../../output/shell-word.ts';
-import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 /** The pods of a namespace by name, or undefined if the user may not list them. */
 export type NamespacePods = ReadonlyMap<string, Pod> | undefined;
@@ -32,10 +32,10 @@ export function adviseOnAttack(
   pods: NamespacePods,
 ): Paragraph[] {
   const { suspicion, policy } = step;
-  const kubectl = (...words: string[]) => toCommand(policy.metadata.namespace, words);
+  const { namespace } = policy.metadata;
   const sign =
     suspicion === undefined ? [] : [{ text: `${records[0]?.executablePath ?? ''}: ${suspicion.why}.` }];
-  const save = `${pluginPrefix()} violations -n ${shellWord(policy.metadata.namespace)} -o json > violations.json`;
+  const save = plugin`violations -n ${namespace} -o json > violations.json`;
   const existing = records.filter(({ podName }) => pods?.has(podName) ?? true);
   if (existing.length === 0) {
     const text =
@@ -44,7 +44,7 @@ export function adviseOnAttack(
   }
   const logs = existing.flatMap(({ podName, containerName }) => {
     const saveLog = (extension: string, ...options: string[]) =>
-      `${kubectl('logs', podName, '-c', containerName, '--timestamps', ...options)} > ${shellWord(`${podName}.${containerName}.${extension}`)}`;
+      kubectl`logs ${podName} -c ${containerName} --timestamps ${options} -n ${namespace} > ${podName}.${containerName}.${extension}`;
     // After a restart, the attack may be in the previous log. Without a restart, `--previous` would fail.
     return hasRestarted(pods?.get(podName), containerName)
       ? [saveLog('log'), saveLog('previous.log', '--previous')]
@@ -55,12 +55,12 @@ export function adviseOnAttack(
     ...sign,
     {
       text: 'Do not allow the program. The process that started it may still be running. Save the violations and the logs while the pods exist:',
-      commands: [save, ...new Set(logs)],
+      commands: [save, ...distinct(logs)],
     },
     ...copies.flatMap((record) => adviseOnCopy(step, record, pods?.get(record.podName))).take(1),
     {
       text: 'Then delete the pods, which also deletes their files and logs, and rotate the secrets that the pods could read:',
-      commands: [kubectl('delete', 'pod', ...new Set(existing.map(({ podName }) => podName)))],
+      commands: [kubectl`delete pod ${distinct(existing.map(({ podName }) => podName))} -n ${namespace}`],
     },
   ];
 }
@@ -97,18 +97,12 @@ function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationReco
   const ownUser = container?.securityContext?.runAsUser;
   const podUser = securityContext?.runAsUser;
   const profile = podUser && podUser === (ownUser ?? podUser) ? 'restricted' : 'general';
-  const kubectl = (...words: string[]) => toCommand(policy.metadata.namespace, words);
+  const { namespace } = policy.metadata;
   const place = [podName, '-c', EVIDENCE_CONTAINER];
-  const debug = [
-    '--image=docker.io/library/busybox:stable',
-    `--target=${containerName}`,
-    `--profile=${profile}`,
-  ];
-  const file = shellWord(`${podName}.${containerName}.file`);
   const commands = [
-    `${kubectl('debug', ...place, ...debug)} -- sleep 3600`,
-    kubectl('wait', `pod/${podName}`, `--for=jsonpath=${COPY_STARTED}`, '--timeout=3m'),
-    `${kubectl('exec', ...place)} -- cat ${shellWord(`/proc/1/root${executablePath}`)} > ${file}`,
+    kubectl`debug ${place} --image=docker.io/library/busybox:stable --target=${containerName} --profile=${profile} -n ${namespace} -- sleep 3600`,
+    kubectl`wait pod/${podName} --for=jsonpath=${COPY_STARTED} --timeout=3m -n ${namespace}`,
+    kubectl`exec ${place} -n ${namespace} -- cat /proc/1/root${executablePath} > ${podName}.${containerName}.file`,
   ];
   return [
     {
@@ -123,8 +117,4 @@ function hasRestarted(pod: Pod | undefined, container: string): boolean {
   return [...initContainerStatuses, ...containerStatuses].some(
     ({ name, restartCount }) => name === container && restartCount > 0,
   );
-}
-
-function toCommand(namespace: string, words: readonly string[]): string {
-  return `${kubectlPrefix()} ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
 }

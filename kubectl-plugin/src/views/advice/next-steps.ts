@@ -1,5 +1,7 @@
 // Writes the two kinds of advice that follow a violation: what to do if it is an attack, and what to do if the workload
 // needs the program. `advise` in lib/api chooses the rules to suggest, and this file words them as commands.
+import { type Command, plugin } from '../../base/command.ts';
+import { distinct, type Prose, prose, toKey } from '../../base/prose.ts';
 import { type Advice, RECORDING_COST } from '../../advice/adviser.ts';
 import { findApplied, listPrinted, type Outlet, withoutDoubted } from '../../advice/outlets.ts';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
@@ -17,6 +19,7 @@ import {
   NEED_TITLE,
 } from '../../output/paragraphs.ts';
 import { shortList } from '../../output/named.ts';
+import { groupsOf } from '../../base/groups.ts';
 import { adviseOnAttack, type NamespacePods } from './attack-response.ts';
 import { fromViolationsCommand, adviseNow, optionCommand, policyOperand } from './violation-remedies.ts';
 
@@ -73,7 +76,7 @@ export function findGravest<Step extends Pick<Advice, 'suspicion' | 'exec'>>(
  * such command, because changing only the others would weaken them and still not allow the exec.
  * @param twin the path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`
  */
-export function listAllowCommands(steps: readonly Advice[], place: Outlet, twin?: ExecutablePath): string[] {
+export function listAllowCommands(steps: readonly Advice[], place: Outlet, twin?: ExecutablePath): Command[] {
   const commands = steps.flatMap((step) => {
     const option = listPrinted(step.options, place).find(
       ({ kind }) => kind !== 'record' && kind !== 'directory',
@@ -90,7 +93,7 @@ export function listAllowCommands(steps: readonly Advice[], place: Outlet, twin?
 export function adviseOnNeed(
   steps: readonly Advice[],
   place: Outlet,
-  commands: readonly string[],
+  commands: readonly Command[],
 ): Paragraph[] {
   const causes = steps.flatMap(({ policy, cause }) =>
     cause === undefined ? [] : { text: `Cause in ${namePolicy(policy)}: ${cause}.` },
@@ -132,12 +135,12 @@ export function adviseOnRecording(steps: readonly Advice[], place: Outlet): Para
     const option = listPrinted(step.options, place).find(({ kind }) => kind === 'record');
     return option === undefined ? [] : { ...step, option, command: optionCommand(step, option) };
   });
-  return [...Map.groupBy(recordings, ({ command }) => command)].map(([command, some]) => ({
+  return groupsOf(recordings, ({ command }) => toKey(command)).map((some) => ({
     text:
-      some[0]?.option.extent === 'cluster'
+      some[0].option.extent === 'cluster'
         ? `To record the arguments of all violations in the whole cluster (${RECORDING_COST}), run this command, and turn the recording off after a week:`
-        : `To record the arguments of ${listPaths(some)} (${RECORDING_COST}):`,
-    commands: [command],
+        : prose`To record the arguments of ${listPaths(some)} (${RECORDING_COST}):`,
+    commands: [some[0].command],
   }));
 }
 
@@ -155,7 +158,7 @@ export function adviseOnViolations(
 ): Paragraph[] {
   const advice: Paragraph[] = [];
   for (const [text, some] of Map.groupBy(steps, ({ hint }) => hint)) {
-    if (text !== undefined) advice.push({ text: `${listPaths(some)}: ${text}` });
+    if (text !== undefined) advice.push({ text: prose`${listPaths(some)}: ${text}` });
   }
   advice.push(...adviseOnRecording(steps, place));
   const { writtenFile = [], suspectProgram = [] } = Object.groupBy(
@@ -164,11 +167,11 @@ export function adviseOnViolations(
   );
   if (writtenFile.length > 0)
     advice.push({
-      text: `The container may have written ${listPaths(writtenFile)}. If you recognise such a file as part of the application, the command "explain" shows how to allow it.`,
+      text: prose`The container may have written ${listPaths(writtenFile)}. If you recognise such a file as part of the application, the command "explain" shows how to allow it.`,
     });
   if (suspectProgram.length > 0)
     advice.push({
-      text: `A program that is itself a violation started ${listPaths(suspectProgram)}. If you expect both the caller and what it started, the command "explain" shows how to allow them.`,
+      text: prose`A program that is itself a violation started ${listPaths(suspectProgram)}. If you expect both the caller and what it started, the command "explain" shows how to allow them.`,
     });
 
   advice.push(...adviseOnAdditions(steps));
@@ -177,12 +180,11 @@ export function adviseOnViolations(
   const { ofInit = [], others = [] } = Object.groupBy(narrow, ({ options }) =>
     options[0]?.settings.initFiles === undefined ? 'others' : 'ofInit',
   );
-  const commandsFor = (some: readonly Advice[]) => [
-    ...new Set(some.flatMap((step) => listAllowCommands([step], place))),
-  ];
+  const commandsFor = (some: readonly Advice[]) =>
+    distinct(some.flatMap((step) => listAllowCommands([step], place)));
   if (ofInit.length > 0)
     advice.push({
-      text: `Init containers left ${listPaths(ofInit)}. To allow the files that init containers leave, as long as no other container changes them:`,
+      text: prose`Init containers left ${listPaths(ofInit)}. To allow the files that init containers leave, as long as no other container changes them:`,
       commands: commandsFor(ofInit),
     });
   // Print a separate command for each program. An attacker may have started one of them, and it must not be allowed
@@ -200,7 +202,7 @@ export function adviseOnViolations(
   const further = programs.slice(MAX_OFFERED_PROGRAMS).flatMap(([, some]) => some);
   if (further.length > 0)
     advice.push({
-      text: `To allow ${listPaths(further)}, run "policy allow" with --from-violations, and with the ID of each violation after --id.`,
+      text: prose`To allow ${listPaths(further)}, run "policy allow" with --from-violations, and with the ID of each violation after --id.`,
     });
   return advice;
 }
@@ -229,8 +231,8 @@ export function remedyNotes(policy: WorkloadPolicy, policies: readonly WorkloadP
   return formatParagraphs(adviseOnViolations(steps, steps, 'policy show')).map(escapeLine);
 }
 
-function listPaths(steps: readonly Advice[]): string {
-  return shortList([...new Set(steps.map(({ exec }) => exec.executablePath))], 'violations');
+function listPaths(steps: readonly Advice[]): Prose {
+  return shortList([...new Set(steps.map(({ exec }) => exec.executablePath))], plugin`violations`);
 }
 
 /** Removes the violations that have the same pod, container and executable as one of the violations in `blocking`. */

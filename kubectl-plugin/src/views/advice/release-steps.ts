@@ -1,6 +1,7 @@
 // Suggests the steps for a new version of a workload whose shell commands are denied: switch the workload to monitor
 // mode for a limited time, record its shell commands, allow them, and return to protect mode.
 import { isDeepStrictEqual } from 'node:util';
+import { type Command, kubectl, plugin } from '../../base/command.ts';
 import { type Advice, RECORDING_COST } from '../../advice/adviser.ts';
 import {
   beganWithRelease,
@@ -19,7 +20,6 @@ import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers'
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { labelsOf, ownerOf, textsOf } from '../../base/kube-types.ts';
-import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 import { ignoreForbidden, listObjects, PODS } from '../../cluster/objects.ts';
 import {
   CONTROLLER_REVISIONS,
@@ -29,7 +29,6 @@ import {
   WORKLOADS,
 } from '../../cluster/workloads.ts';
 import type { Paragraph } from '../../output/paragraphs.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { hasRollouts } from '../../model/rollout-progress.ts';
 import { settingsCommand, policyOperand } from './violation-remedies.ts';
@@ -50,15 +49,14 @@ export function monitorCommand(
   namespace: string,
   workload: WorkloadReference,
   time: string,
-): string {
-  const words = [policy, '--workload', workloadOperand(workload), '-n', namespace, '--for', time];
-  return `${pluginPrefix()} policy monitor ${words.map(shellWord).join(' ')}`;
+): Command {
+  return plugin`policy monitor ${policy} --workload ${workloadOperand(workload)} -n ${namespace} --for ${time}`;
 }
 
 /** Returns the command that records the arguments of violations in all containers of a workload, for `time`. */
-export function recordingCommand(policy: WorkloadPolicy, workload: WorkloadReference, time: string): string {
+export function recordingCommand(policy: WorkloadPolicy, workload: WorkloadReference, time: string): Command {
   const command = settingsCommand(policy, OTHER_CONTAINERS, { violationArguments: 'Record' }, { workload });
-  return `${command} --for ${shellWord(time)} --wait`;
+  return command.with('--for', time, '--wait');
 }
 
 /**
@@ -175,10 +173,9 @@ function createdMsOf({ metadata }: KubeObject): number {
 function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Paragraph[] {
   const { namespace } = policy.metadata;
   const operand = workloadOperand(workload);
-  const monitorFor = (time: string): string =>
-    monitorCommand(policyOperand(policy), namespace, workload, time);
+  const monitorFor = (time: string) => monitorCommand(policyOperand(policy), namespace, workload, time);
   const resource = findBuiltInWorkload(workload.kind);
-  const restart = `${kubectlPrefix()} rollout restart ${shellWord(operand)} -n ${namespace}`;
+  const restart = kubectl`rollout restart ${operand} -n ${namespace}`;
   return [
     {
       text: `The denials of ${operand} began right after a release. An attack can look the same, so first confirm with its team that the new version starts a shell. If the team cannot confirm that, treat the denials as an attack (see the manual: docs/guides/respond-to-a-denial.md). Otherwise take these steps in order.`,
@@ -186,7 +183,7 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
     {
       text: `1. Switch the workload to monitor mode for ${OPENING_TIME}, and then record its shell commands (${RECORDING_COST}). In that time, this policy denies nothing in the workload:`,
       commands: [
-        `${monitorFor(OPENING_TIME)} --reason ${shellWord('new release')} --wait`,
+        monitorFor(OPENING_TIME).with('--reason', 'new release', '--wait'),
         recordingCommand(policy, workload, OPENING_TIME),
       ],
     },
@@ -201,13 +198,11 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
       // The command below deliberately has no `--wait`. If the policy is kept in git, a sync may remove the new
       // exception before the user has committed it (step 4), and `--wait` would then fail.
       text: '3. Review the recorded shell commands, and allow them:',
-      commands: [
-        `${pluginPrefix()} policy allow ${managerOf(policy) ?? ''} ns/${namespace} --from-violations`,
-      ],
+      commands: [plugin`policy allow ${managerOf(policy) ?? ''} ns/${namespace} --from-violations`],
     },
     {
       text: '4. If the policy is kept in git, commit the new exception and wait for the sync. Then return to protect mode:',
-      commands: [`${monitorFor('0')} --wait`],
+      commands: [monitorFor('0').with('--wait')],
     },
   ];
 }
@@ -218,13 +213,13 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
  * keep firing.
  */
 export function adviseOnLeftAlerts(granted: readonly AllowedScope[]): Paragraph[] {
-  const commands: string[] = [];
+  const commands: Command[] = [];
   for (const [policy, places] of Map.groupBy(granted, (place) => place.policy)) {
     const ids = [...new Set(places.flatMap(findLeftStarts).map(({ id }) => id))];
     if (ids.length === 0) continue;
-    const reason = shellWord('started before its shell commands were granted');
+    const reason = 'started before its shell commands were granted';
     commands.push(
-      `${pluginPrefix()} policy ack ${policyOperand(policy)} ${ids.join(' ')} -n ${policy.metadata.namespace} --reason ${reason}`,
+      plugin`policy ack ${policyOperand(policy)} ${ids} -n ${policy.metadata.namespace} --reason ${reason}`,
     );
   }
   const text =

@@ -1,4 +1,5 @@
 // Builds the advice that the command `violations` prints below its table.
+import { type Command, plugin } from '../../base/command.ts';
 import { type AdvisedExec, findSuspicions } from '../../advice/adviser.ts';
 import { isIntendedDenial } from '../../advice/doubts.ts';
 import { findApplied } from '../../advice/outlets.ts';
@@ -21,7 +22,6 @@ import {
   NEED_TITLE,
 } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { adviseOnAttack } from './attack-response.ts';
 import { withImageReasons } from '../../model/lasting-scope.ts';
 import { adviseOnAllowedElsewhere } from './shared-entries.ts';
@@ -44,7 +44,6 @@ import {
   type ShellSuggestion,
 } from './shell-suggestions.ts';
 import { adviseNow, policyOperand } from './violation-remedies.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { adviseOnReleases, withoutRecording } from './release-steps.ts';
 
 /** The number of policies for which advice is printed. Those with the newest violations are chosen. */
@@ -131,7 +130,7 @@ function listSummaries(
 }
 
 /** Returns the `explain` command for the most suspicious violation, or else the newest. Empty if none has a path. */
-function listExplainCommands(gravest: Finding | undefined, rows: readonly ViolationRow[]): string[] {
+function listExplainCommands(gravest: Finding | undefined, rows: readonly ViolationRow[]): Command[] {
   const suspect = gravest && { namespace: gravest.policy.metadata.namespace, record: gravest.exec };
   const explained = [suspect ?? [], rows].flat().find(({ record }) => record.executablePath.startsWith('/'));
   return explained === undefined ? [] : [explainCommand(explained.namespace, explained.record)];
@@ -239,9 +238,9 @@ function guideGravest(groups: readonly Group[], findings: readonly Finding[]): S
   return adviseNow(gravest.policy, neighbours, [gravest.exec])[0];
 }
 
-function ackCommand({ policy, records }: Group): string {
-  const ids = records.map(({ id }) => id).join(' ');
-  return `${pluginPrefix()} policy ack ${policyOperand(policy)} ${ids} -n ${policy.metadata.namespace}`;
+function ackCommand({ policy, records }: Group): Command {
+  const ids = records.map(({ id }) => id);
+  return plugin`policy ack ${policyOperand(policy)} ${ids} -n ${policy.metadata.namespace}`;
 }
 
 function describeUnadvised(groups: readonly Group[]): Line[] {
@@ -254,9 +253,7 @@ function describeUnadvised(groups: readonly Group[]): Line[] {
   const names = groups.map(({ policy: { metadata } }) => `${metadata.namespace}/${metadata.name}`);
   const { name, namespace } = first.policy.metadata;
   const text = `Advice is left out for ${violations} of these policies: ${names.join(', ')}. To see that advice, list one policy at a time:`;
-  return formatParagraphs([
-    { text, commands: [`${pluginPrefix()} violations --policy ${name} -n ${namespace}`] },
-  ]);
+  return formatParagraphs([{ text, commands: [plugin`violations --policy ${name} -n ${namespace}`] }]);
 }
 
 /** Explains names such as `cluster-policy` in the column POLICY, which belong to the copies of a cluster policy. */
@@ -305,10 +302,10 @@ function adviseOnAllWorkloads(offers: readonly ShellSuggestion[]): Paragraph[] {
   const served = offers.filter(({ steps }) =>
     steps.some(({ options }) => findApplied(options, '--from-violations -A')),
   );
-  const commands: string[] = [];
+  const commands: Command[] = [];
   for (const [manager, own] of Map.groupBy(served, ({ policy }) => managerOf(policy)))
     if (manager !== undefined && own.length > 1)
-      commands.push(`${pluginPrefix()} policy allow ${manager} --from-violations -A --dry-run`);
+      commands.push(plugin`policy allow ${manager} --from-violations -A --dry-run`);
   return commands.length === 0
     ? []
     : [
@@ -377,13 +374,12 @@ function isOfOneWorkload({ rows }: Listing): boolean {
 export function explainCommand(
   namespace: string,
   record: AdvisedExec & { readonly podName: string },
-): string {
+): Command {
   const { workloadKind = '', workloadName, podName, containerName, executablePath, loadedAs } = record;
   const type = findBuiltInWorkload(workloadKind)?.short;
   const isLasting =
     type !== undefined && workloadKind !== 'Job' && workloadName && !isTruncatedName(workloadName);
   const subject = isLasting ? `${type}/${workloadName}` : podName;
   const library = loadedAs === 'Library' ? ['--library'] : [];
-  const words = [subject, executablePath, ...library, '-c', containerName, '-n', namespace];
-  return `${pluginPrefix()} explain ${words.map(shellWord).join(' ')}`;
+  return plugin`explain ${subject} ${executablePath} ${library} -c ${containerName} -n ${namespace}`;
 }

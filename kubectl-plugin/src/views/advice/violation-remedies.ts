@@ -1,5 +1,6 @@
 // Turns the fixes that lib/api suggests for violations into changes of a policy, and into commands that make them.
 import { isDeepStrictEqual } from 'node:util';
+import { type Command, kubectl, plugin } from '../../base/command.ts';
 import { advise, type AdvisedExec, type Advice } from '../../advice/adviser.ts';
 import { findApplied, type Option } from '../../advice/outlets.ts';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
@@ -24,11 +25,9 @@ import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { type Line, toCommandLine } from '../../base/line.ts';
-import { shellWord } from '../../output/shell-word.ts';
+import type { Line } from '../../base/line.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import type { RuleChange } from '../../rules/rule-edits.ts';
-import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 const NEEDED = 'needed by the workload';
 /**
@@ -160,8 +159,8 @@ export function policyOperand(policy: WorkloadPolicy): string {
 }
 
 /** Formats {@link settingsWords} as a command line. */
-export function settingsCommand(...parameters: Parameters<typeof settingsWords>): string {
-  return toCommand(settingsWords(...parameters));
+export function settingsCommand(...parameters: Parameters<typeof settingsWords>): Command {
+  return plugin`${settingsWords(...parameters)}`;
 }
 
 /**
@@ -198,8 +197,8 @@ function reasonFor(settings: Settings): string {
  * Returns the `policy allow` or `policy set` command that adds `settings`, such as allowed paths or `drift: Deny`, to
  * the rules of a container.
  */
-export function remedyCommand(...parameters: Parameters<typeof remedyWords>): string {
-  return toCommand(remedyWords(...parameters));
+export function remedyCommand(...parameters: Parameters<typeof remedyWords>): Command {
+  return plugin`${remedyWords(...parameters)}`;
 }
 
 function remedyWords(
@@ -226,16 +225,12 @@ function remedyWords(
   return words;
 }
 
-function toCommand(words: readonly string[]): string {
-  return `${pluginPrefix()} ${words.map(shellWord).join(' ')}`;
-}
-
 /**
  * Returns the command that starts or ends the recording of arguments in the rules of a cluster policy. An exception
  * that sets `violationArguments` stays as it is.
  */
-export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'): string {
-  return `${pluginPrefix()} policy set ${name} ${shellWord(OTHER_CONTAINERS)} violationArguments=${value} -A`;
+export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'): Command {
+  return plugin`policy set ${name} ${OTHER_CONTAINERS} violationArguments=${value} -A`;
 }
 
 /**
@@ -244,13 +239,13 @@ export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'):
  * that form adds the same rule.
  * @param twin the path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`
  */
-export function optionCommand(advice: Advice, option: Option, twin?: ExecutablePath): string {
+export function optionCommand(advice: Advice, option: Option, twin?: ExecutablePath): Command {
   const { policy, policies, exec, scope } = advice;
   const { settings, flag, extent } = option;
   const written = (added: Settings) => settingsCommand(policy, exec.containerName, added, scope);
   if (extent === 'cluster') return clusterRecordingCommand(managerOf(policy) ?? '', 'Record');
   if (extent !== undefined)
-    return `${remedyCommand(policy, exec.containerName, settings, scope)} --reason ${shellWord(reasonFor(settings))} --for ${extent}`;
+    return plugin`${remedyWords(policy, exec.containerName, settings, scope)} --reason ${reasonFor(settings)} --for ${extent}`;
   const violations = policy.status?.violations ?? [];
   const inContainer = violations.filter(({ containerName }) => containerName === exec.containerName);
   if (flag !== undefined) {
@@ -321,15 +316,14 @@ export function fromViolationsCommand(
   policy: WorkloadPolicy,
   records: readonly ViolationRecord[],
   flag: Option['flag'],
-): string {
+): Command {
   const { metadata, spec } = policy;
-  const flags = ['--from-violations', ...records.map(({ id }) => `--id ${id}`)];
+  const flags = ['--from-violations', ...records.flatMap(({ id }) => ['--id', id])];
   if (flag !== undefined) flags.push(`--${flag}`);
   if (records.some(({ containerName }) => !rulesOf(spec, containerName))) flags.push('--add-container');
   flags.push('-n', metadata.namespace);
-  if (records.some((record) => scopeFor(policy, record) !== undefined))
-    flags.push('--reason', shellWord(NEEDED));
-  return `${pluginPrefix()} policy allow ${policyOperand(policy)} ${flags.join(' ')}`;
+  if (records.some((record) => scopeFor(policy, record) !== undefined)) flags.push('--reason', NEEDED);
+  return plugin`policy allow ${policyOperand(policy)} ${flags}`;
 }
 
 /**
@@ -345,17 +339,15 @@ export function describeDebugAccess(
       `kubectl debug cannot replace kubectl exec here: policy ${access.policy} denies busybox's shell in every container.`,
     ];
   const { namespace, podName, container } = target;
-  const words = [podName, '-n', namespace, '--image=docker.io/library/busybox', `--target=${container}`];
   const advice =
     'Instead of kubectl exec, use a debug container. That needs permission to patch pods/ephemeralcontainers:';
-  const debug = `${kubectlPrefix()} debug -it ${words.map(shellWord).join(' ')}`;
-  if (access.kind !== 'named') return [advice, toCommandLine(debug)];
+  const debug = kubectl`debug -it ${podName} -n ${namespace} --image=docker.io/library/busybox --target=${container}`;
+  if (access.kind !== 'named') return [{ text: advice, commands: [debug] }];
+  const allowing = access.policies.map((policy) =>
+    remedyCommand(policy, DEBUG_CONTAINER, DEBUG_SETTINGS).with('--wait'),
+  );
   return [
-    advice,
-    ...access.policies.map((policy) =>
-      toCommandLine(`${remedyCommand(policy, DEBUG_CONTAINER, DEBUG_SETTINGS)} --wait`),
-    ),
-    toCommandLine(`${debug} --container=${DEBUG_CONTAINER}`),
+    { text: advice, commands: [...allowing, debug.with(`--container=${DEBUG_CONTAINER}`)] },
     `The policy then lets every container named ${DEBUG_CONTAINER} run any program. You can add a container with that name to a pod only once.`,
   ];
 }

@@ -1,11 +1,11 @@
 // The short advice that `violations` prints below its table if the full advice is too long for a terminal. It counts
 // the workloads instead of advising on each violation, but it names every workload with a listed violation that looks
 // like an injection or concerns a file that the container may have written.
+import { type Command, plugin } from '../../base/command.ts';
 import type { Advice } from '../../advice/adviser.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
-import { pluginPrefix } from '../../base/programs.ts';
 import { counted } from '../../output/named.ts';
 import type { Paragraph } from '../../output/paragraphs.ts';
 import { workloadOfViolation } from '../../model/workload-rows.ts';
@@ -70,13 +70,13 @@ export function adviseOnRecordedShells(findings: readonly Finding[]): Paragraph[
   const recorded = withoutWorkloadsOf(findings, findings.filter(mayBeAttack)).filter(
     (each) => isApplicationShell(each) && each.exec.action === 'monitor' && each.exec.arguments !== undefined,
   );
-  const commands: string[] = [];
+  const commands: Command[] = [];
   const ofPolicies = recorded.filter(({ policy }) => !isTrial(policy));
   for (const [manager, own] of Map.groupBy(ofPolicies, ({ policy }) => managerOf(policy))) {
     if (manager === undefined) continue;
     const [namespace, ...further] = new Set(own.map(({ policy }) => policy.metadata.namespace));
-    const words = further.length > 0 ? '--from-violations -A' : `ns/${namespace} --from-violations`;
-    commands.push(`${pluginPrefix()} policy allow ${manager} ${words}`);
+    const words = further.length > 0 ? ['--from-violations', '-A'] : [`ns/${namespace}`, '--from-violations'];
+    commands.push(plugin`policy allow ${manager} ${words}`);
   }
   const text = 'To review the shell commands that monitor mode has recorded, and then allow them:';
   return commands.length === 0 ? [] : [{ text, commands }];

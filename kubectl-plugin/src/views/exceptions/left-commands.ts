@@ -1,5 +1,6 @@
 // Lists the shell commands that `policy allow --from-violations -A` has left out, each with its reason. If a narrow
 // rule can allow a shell command, the list also has the command that adds the rule.
+import type { Command } from '../../base/command.ts';
 import { type Advice, advise, type AdvisedExec } from '../../advice/adviser.ts';
 import type { BulkException, LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
 import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
@@ -129,6 +130,6 @@ export function adviseOnToken(
   };
 }
 
-function toCommand({ policy, container, scope }: BulkException, settings: Settings, reason: string): string {
+function toCommand({ policy, container, scope }: BulkException, settings: Settings, reason: string): Command {
   return settingsCommand(policy, container, settings, scope, reason);
 }

@@ -7,16 +7,15 @@ import {
   type UnseenPart,
 } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { plugin } from '../../base/command.ts';
 import { describeEnd, toTimestamp } from '../../base/duration.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
 import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
 import { counted, shortList } from '../../output/named.ts';
-import { shellWord } from '../../output/shell-word.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnRecording } from '../advice/next-steps.ts';
 import { adviseNow } from '../advice/violation-remedies.ts';
-import { pluginPrefix } from '../../base/programs.ts';
 
 const UNSEEN: Readonly<Record<UnseenPart, string>> = {
   program: 'the violation does not name the program',
@@ -51,11 +50,10 @@ export function describeAcknowledgementEffect(
   if (remaining.length > 0) {
     const { name, namespace = '' } = policy.metadata;
     const ids = remaining.map(({ id }) => id).join(' ');
-    const words = ['violations', '--policy', name, '-n', namespace, '-o', 'wide'];
-    notes.push(
-      `The alert on ${listPrograms(remaining)} keeps firing because of ${counted(remaining.length, 'other violation')} (ID ${ids}). To list the violations:`,
-      `  ${pluginPrefix()} ${words.map(shellWord).join(' ')}`,
-    );
+    notes.push({
+      text: `The alert on ${listPrograms(remaining)} keeps firing because of ${counted(remaining.length, 'other violation')} (ID ${ids}). To list the violations:`,
+      commands: [plugin`violations --policy ${name} -n ${namespace} -o wide`],
+    });
   }
   return notes;
 }

@@ -1,6 +1,8 @@
 // Explains why Kubernetes does not replace the pods of a workload after its policy label has changed.
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { type Command, kubectl } from '../../base/command.ts';
+import { prose, type Prose } from '../../base/prose.ts';
 import {
   activeCondition,
   type Event,
@@ -9,7 +11,6 @@ import {
   type Pod,
   type Workload,
 } from '../../base/kube-types.ts';
-import { kubectlPrefix } from '../../base/programs.ts';
 import type { Warning } from '../../base/terminal.ts';
 import type { WorkloadResource } from '../../cluster/workloads.ts';
 import { findRolloutBlocker } from '../../model/rollout-progress.ts';
@@ -27,7 +28,7 @@ export interface StalledRollout {
 
 export interface Stall {
   readonly cause: string;
-  readonly remedy: string;
+  readonly remedy: Prose;
 }
 
 /** Returns what holds up the rollout, or undefined if the objects show no cause. */
@@ -36,18 +37,18 @@ export function findStall(rollout: StalledRollout): Stall | undefined {
   const { name, namespace = '' } = object.metadata;
   const blocker = findRolloutBlocker(object, resource);
   if (blocker !== undefined) {
-    const operand = `${resource.singular}/${name} -n ${namespace}`;
+    const operand = [`${resource.singular}/${name}`, '-n', namespace];
     const remedy =
       object.spec?.paused === true
-        ? `resume the rollout: ${kubectlPrefix()} rollout resume ${operand}`
-        : `only new pods get the change, so delete the old pods, or change the update strategy: ${kubectlPrefix()} edit ${operand}`;
+        ? prose`resume the rollout: ${kubectl`rollout resume ${operand}`}`
+        : prose`only new pods get the change, so delete the old pods, or change the update strategy: ${kubectl`edit ${operand}`}`;
     return { cause: blocker, remedy };
   }
 
   const refusal = findRefusedCreation(rollout);
   if (refusal !== undefined) {
     const remedy = refusal.includes('quota')
-      ? `make room in the ResourceQuota, and Kubernetes continues the rollout by itself. To see the quota: ${kubectlPrefix()} describe resourcequota -n ${namespace}`
+      ? prose`make room in the ResourceQuota, and Kubernetes continues the rollout by itself. To see the quota: ${kubectl`describe resourcequota -n ${namespace}`}`
       : 'remove the cause of that refusal, and Kubernetes continues the rollout by itself';
     return { cause: `the API server refuses the new pods: ${refusal}`, remedy };
   }
@@ -57,14 +58,14 @@ export function findStall(rollout: StalledRollout): Stall | undefined {
   if (resource.kind === 'StatefulSet' && old.length > 0) {
     return {
       cause: `${describeUnready(old)}, and a StatefulSet replaces no pod until all of its pods are ready`,
-      remedy: `if a pod cannot become ready, delete it, and the StatefulSet creates it again from the new pod template: ${toDeletion(old)}`,
+      remedy: prose`if a pod cannot become ready, delete it, and the StatefulSet creates it again from the new pod template: ${toDeletion(old)}`,
     };
   }
   const pod = unready.find((each) => !old.includes(each)) ?? old[0];
   if (pod === undefined) return undefined;
   return {
     cause: `${describeUnready([pod])}${describeWaiting(pod)}`,
-    remedy: `the Events of the pod show more: ${kubectlPrefix()} describe pod ${pod.metadata.name} -n ${namespace}`,
+    remedy: prose`the Events of the pod show more: ${kubectl`describe pod ${pod.metadata.name} -n ${namespace}`}`,
   };
 }
 
@@ -81,10 +82,7 @@ export function warnOfUnreadyPods(
   const old = pods.filter((pod) => isUnready(pod) && labelsOf(pod).get(POLICY_LABEL) !== policy);
   if (old.length === 0) return undefined;
   return {
-    warning:
-      `${describeUnready(old)}, and StatefulSet ${quote(name)} replaces no pod until all of its pods are ready. ` +
-      'If a pod cannot become ready, for example because its policy is missing, Kubernetes does not replace it. Wait until this command has changed the pod template, and then delete that pod:',
-    command: toDeletion(old),
+    warning: prose`${describeUnready(old)}, and StatefulSet ${quote(name)} replaces no pod until all of its pods are ready. If a pod cannot become ready, for example because its policy is missing, Kubernetes does not replace it. Wait until this command has changed the pod template, and then delete that pod: ${toDeletion(old)}`,
   };
 }
 
@@ -118,8 +116,8 @@ function describeUnready(pods: readonly Pod[]): string {
   return pods.length === 1 ? `the pod ${names} is not ready` : `the pods ${names} are not ready`;
 }
 
-function toDeletion(pods: readonly Pod[]): string {
-  return `${kubectlPrefix()} delete pod ${namesOf(pods).join(' ')} -n ${pods[0]?.metadata.namespace ?? ''}`;
+function toDeletion(pods: readonly Pod[]): Command {
+  return kubectl`delete pod ${namesOf(pods)} -n ${pods[0]?.metadata.namespace ?? ''}`;
 }
 
 /**

@@ -2,7 +2,7 @@ import { useEffect } from 'preact/hooks';
 import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { AlarmSign } from '@runtime-enforcer/api/status/violations/violation-rank';
-import type { Branch } from '../../../output/paragraphs.ts';
+import type { Branch, PrintedMessage } from '../../../output/paragraphs.ts';
 import { counted } from '../../../output/named.ts';
 import { ACTION_NAMES, REASON_NAMES } from '../../../views/words.ts';
 import type { Paged } from '../../server/paging.ts';
@@ -194,7 +194,7 @@ function Details({ group }: { group: ViolationGroup }) {
   );
 }
 
-export function NextSteps({ title, advice }: Branch) {
+export function NextSteps({ title, advice }: Branch<PrintedMessage>) {
   return (
     <div class="branch">
       <strong>{title}</strong>
