@@ -23,7 +23,6 @@ import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
 import { createReflector, type Reflector } from '@runtime-enforcer/kube/reflector';
 import { objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
-import { FEATURES } from '@runtime-enforcer/rpc/reported';
 import { CONTROLLER_NAMESPACE } from '../harness/controller/controller-process.ts';
 import { createSimulatedAgent, type SimulatedAgent } from '../harness/controller/simulated-agents.ts';
 import {
@@ -196,7 +195,6 @@ async function replace(agent: SimulatedAgent, index: number, version: 'current' 
 
 async function create(authority: CertifiedKey, index: number, port: number): Promise<void> {
   const agent = await createSimulatedAgent({ authority, index, port });
-  agent.node = { ...agent.node, features: FEATURES };
   agents.set(index, agent);
   await agent.start();
 }

@@ -3,7 +3,6 @@ import type { ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { CertifiedKey } from '@runtime-enforcer/certs/authority';
 import type { PolicyState } from '@runtime-enforcer/agent/policies/policy-state';
-import { FEATURES } from '@runtime-enforcer/rpc/reported';
 import { type SimulatedAgent, createSimulatedAgent } from '../harness/controller/simulated-agents.ts';
 import { createViolator, runStorm, type Storm, type ViolatingPod } from './violation-storm.ts';
 import { BOUND_POLICIES } from '../../tools/bench/storm-load.ts';
@@ -54,7 +53,6 @@ async function obey(order: AgentsOrder): Promise<number> {
       for (let index = from; index < to; index++) {
         const agent = await createSimulatedAgent({ authority, index, port });
         for (const key of policies) agent.policies.set(key, state);
-        agent.node = { ...agent.node, features: FEATURES };
         agents.set(index, agent);
         await agent.start();
       }

@@ -12,7 +12,7 @@ import type { PendingEntry } from '@runtime-enforcer/controller/status/agents/pe
 import { createPolicyReports } from '@runtime-enforcer/controller/status/agents/policy-reports';
 import { eventually } from '@runtime-enforcer/controller/testing/eventually';
 import { SILENT_LOG } from '@runtime-enforcer/controller/testing/silent';
-import { FEATURES, type ReportedViolation } from '@runtime-enforcer/rpc/reported';
+import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { AgentEndpoint } from '../harness/memory-cluster/agent-endpoint.ts';
 
@@ -27,7 +27,6 @@ afterEach(() => {
 
 async function startNode(pendingOfOthers: number) {
   const sources = exampleSources();
-  sources.nodeState.features = FEATURES;
   const readNode = vi.spyOn(sources, 'node');
   const service = createObserverService(sources, { debounceMs: 0 });
   const endpoint = new AgentEndpoint('agent', () => undefined);

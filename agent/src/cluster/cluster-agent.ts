@@ -8,7 +8,7 @@ import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { ReflectorTimings } from '@runtime-enforcer/kube/reflector';
-import { type NodeState, FEATURES } from '@runtime-enforcer/rpc/reported';
+import type { NodeState } from '@runtime-enforcer/rpc/reported';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { ClusterOptions } from '../options/cluster-options.ts';
 import type { RunOptions } from '../options/run-options.ts';
@@ -333,7 +333,6 @@ export function createClusterAgent(parts: {
       override: enforcer.override(),
       runtimeConnected: node.synchronized,
       policiesLoaded: hasLoaded && !enforcer.pending,
-      features: FEATURES,
     };
   };
 

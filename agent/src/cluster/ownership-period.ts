@@ -6,7 +6,6 @@ import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { FEATURES } from '@runtime-enforcer/rpc/reported';
 import type { LogExport } from '@runtime-enforcer/telemetry/log-export';
 import type { ClusterOptions } from '../options/cluster-options.ts';
 import type { GateFiles } from '../gate/gate-files.ts';
@@ -197,7 +196,6 @@ export async function waitReleased(
         override: 'none',
         runtimeConnected: false,
         policiesLoaded: false,
-        features: FEATURES,
       }),
       policies: () => new PolicyStateMap(),
       containers: () => [],

@@ -40,7 +40,7 @@ interface OwnerRecord {
   readonly pod?: string | undefined;
   /** The process for which the owner has reserved the lock, and the end of that reservation in ms since 1970. */
   readonly successor?: { readonly pid: number; readonly untilMs: number } | undefined;
-  /** Set if the owner marks its answers for the gate. The gate searches the file for this field, and is open without it. */
+  /** Set if the owner marks its answers for the gate. The gate of 0.10.0 is open without this field. */
   readonly marks?: true | undefined;
 }
 

@@ -4,7 +4,6 @@ import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import { AgentCallError } from '@runtime-enforcer/rpc/agent-call-error';
 import {
   type Cursor,
-  FEATURES,
   type NodeReport,
   type NodeState,
   type ReportedEntry,
@@ -47,7 +46,6 @@ export function createFakeAgent(nodeName: string): FakeAgent {
     override: 'none',
     runtimeConnected: true,
     policiesLoaded: true,
-    features: FEATURES,
   };
   const policies = new Map<string, ReportedPolicy>();
   const wakeUps = new Set<() => void>();

@@ -612,10 +612,13 @@ describe('diagnose', () => {
     const samples = [
       '"standby"} 1',
       'runtime_enforcer_oversized_pods 1',
-      'runtime_enforcer_oversized_pod_environment_bytes{namespace="shop",pod="a"} 9000000',
+      'runtime_enforcer_oversized_pod_environment_bytes{pod_uid="uid-a"} 9000000',
     ];
     const agents = known([pod('agent-1', 'n1', { phase: 'Running' })]);
-    expect(await findings({ agents, ...metrics('"owner"} 1', samples.join('\n')) })).toMatchObject([
+    const reportedPods = new Map([['uid-a', { namespace: 'shop', name: 'a' }]]);
+    expect(
+      await findings({ agents, reportedPods, ...metrics('"owner"} 1', samples.join('\n')) }),
+    ).toMatchObject([
       {
         check: 'agents',
         message: expect.stringMatching(

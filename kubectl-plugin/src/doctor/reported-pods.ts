@@ -51,19 +51,16 @@ export async function listReportedPods(
 
 /**
  * Returns the pod that the labels of a metric identify, and a `title` such as `shop/web-0`. The pod is undefined if it
- * was deleted or could not be read. During an upgrade, an agent of 0.9.2 still gives the names themselves.
+ * was deleted or could not be read.
  */
 export function findReportedPod(
   labels: ReadonlyMap<string, string>,
   { reportedPods }: Pick<ClusterFacts, 'reportedPods'>,
 ): { readonly pod: PodName | undefined; readonly title: string } {
-  const uid = labels.get(UID_LABEL);
-  const pod =
-    uid === undefined
-      ? { namespace: labels.get('namespace') ?? '', name: labels.get('pod') ?? '' }
-      : reportedPods?.get(uid);
+  const uid = labels.get(UID_LABEL) ?? '';
+  const pod = reportedPods?.get(uid);
   return {
     pod,
-    title: pod === undefined ? `(pod with the UID ${uid ?? ''})` : `${pod.namespace}/${pod.name}`,
+    title: pod === undefined ? `(pod with the UID ${uid})` : `${pod.namespace}/${pod.name}`,
   };
 }

@@ -12,11 +12,21 @@ const agent = (status: string) => ({
   },
 });
 const sample = (pod: string, cause: string): string =>
-  `runtime_enforcer_unchecked_container_info{namespace="shop",pod="${pod}",container="app",cause="${cause}"} 1`;
+  `runtime_enforcer_unchecked_container_info{pod_uid="uid-${pod}",container="app",cause="${cause}"} 1`;
+const reportedPods = new Map(
+  ['dns', 'a', 'b', 'web'].map((name) => [`uid-${name}`, { namespace: 'shop', name }]),
+);
 
 function check(metrics: readonly string[] | undefined, more: object = {}) {
   const agentMetrics = new Map(metrics && [['system/agent-1', { ok: true, value: metrics.join('\n') }]]);
-  const facts = { agents: known(agent('False')), agentMetrics, pods: known(), boundPods: known(), ...more };
+  const facts = {
+    agents: known(agent('False')),
+    agentMetrics,
+    reportedPods,
+    pods: known(),
+    boundPods: known(),
+    ...more,
+  };
   return checkUncheckedContainers(facts as unknown as ClusterFacts);
 }
 

@@ -115,7 +115,7 @@ export async function* watchAgent<Message>(
     const cancel = (): void => call?.cancel();
     signal.addEventListener('abort', cancel);
     try {
-      const request: Writable<WatchRequest> = { ...cursors, ...limits?.(), withRoles: true };
+      const request: Writable<WatchRequest> = { ...cursors, ...limits?.() };
       if (summaries !== undefined) request.summaries = { salt: summaries.salt, pagesFirst };
       call = source.open(request);
       let waitMs = delayMs(1);

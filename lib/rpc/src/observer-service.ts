@@ -84,8 +84,7 @@ const MAX_SPREAD_MS = 30_000;
 
 const watchRequest = createMappedCodec<WireWatchRequest, WatchRequest>(
   `${PACKAGE}.WatchRequest`,
-  ({ policies, violations, observations, summaries, withRoles = false, credit = 0, spreadMs = 0 }) => ({
-    withRoles,
+  ({ policies, violations, observations, summaries, credit = 0, spreadMs = 0 }) => ({
     credit,
     spreadMs,
     summarySalt: summaries?.salt ?? '',
@@ -94,13 +93,12 @@ const watchRequest = createMappedCodec<WireWatchRequest, WatchRequest>(
     violations: cursorToWire(violations),
     observations: cursorToWire(observations),
   }),
-  ({ policies, violations, observations, summarySalt: salt, pagesFirst, withRoles, credit, spreadMs }) => {
+  ({ policies, violations, observations, summarySalt: salt, pagesFirst, credit, spreadMs }) => {
     const request: Writable<WatchRequest> = {
       policies: cursorFromWire(policies),
       violations: cursorFromWire(violations),
       observations: cursorFromWire(observations),
     };
-    if (withRoles) request.withRoles = true;
     if (credit > 0) request.credit = credit;
     if (spreadMs > 0) request.spreadMs = Math.min(spreadMs, MAX_SPREAD_MS);
     if (salt !== '' && salt.length <= MAX_SALT_CHARACTERS) request.summaries = { salt, pagesFirst };

@@ -49,7 +49,6 @@ import {
   type ReportedPolicies,
   type ReportedPolicy,
   type ReportedViolation,
-  FEATURES,
 } from './reported.ts';
 
 /** The protobuf form of a page of violations, or of a page of learned programs (observations). */
@@ -205,17 +204,11 @@ function reportFromWire({ node, summary, violations, observations }: WireReport)
 }
 
 function nodeToWire(node: NodeState): WireNodeState {
-  return { ...boundedTexts(node), startedAt: timestampToWire(node.startedAt), features: node.features ?? [] };
+  return { ...boundedTexts(node), startedAt: timestampToWire(node.startedAt) };
 }
 
-function nodeFromWire({ features, ...node }: WireNodeState): NodeState {
-  const known = FEATURES.filter((feature) => features.includes(feature));
-  const state: Writable<NodeState> = {
-    ...node,
-    startedAt: timestampFromWire(node.startedAt),
-  };
-  if (known.length > 0) state.features = known;
-  return boundedTexts(state);
+function nodeFromWire(node: WireNodeState): NodeState {
+  return boundedTexts({ ...node, startedAt: timestampFromWire(node.startedAt) });
 }
 
 function boundedTexts<T extends NodeState>(node: T): T {

@@ -29,12 +29,6 @@ export interface WatchRequest extends WatchCursors {
    */
   readonly summaries?: { readonly salt: string; readonly pagesFirst: boolean };
   /**
-   * Asks the agent to make each policy's digest also cover how the policy is bound: whether it applies to pods that do
-   * not name it in a label, for example through `binding.allPods`. Only an agent of 0.9.2 needs to be asked. Later
-   * agents always do so.
-   */
-  readonly withRoles?: true;
-  /**
    * The number of reports with violations or learned programs that the agent may send before it must wait for an
    * acknowledgement that allows more. The first few new violations of a workload are sent without waiting. If the field
    * is absent, there is no limit.
@@ -63,15 +57,7 @@ export interface NodeState {
   readonly override: string;
   readonly runtimeConnected: boolean;
   readonly policiesLoaded: boolean;
-  /** The agent's optional features, out of {@link FEATURES}. It is absent if the agent reports none of those. */
-  readonly features?: readonly string[];
 }
-
-/**
- * The features that every agent announces. A controller of 0.9.2 reads them, and does not rely on an agent that lacks
- * one of them, for example to confirm a change of a policy's binding.
- */
-export const FEATURES: readonly string[] = ['foreignRoot', 'roles', 'owners', 'credit'];
 
 /** The state of a policy in a node's kernel. A `state` or `mode` that only a newer agent knows becomes `unknown`. */
 export interface ReportedPolicy extends PolicyFacts {

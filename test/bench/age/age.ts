@@ -16,7 +16,6 @@ import {
 import { createAuthority } from '@runtime-enforcer/certs/authority';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createMemoryApi, type MemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
-import { FEATURES } from '@runtime-enforcer/rpc/reported';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { CONTROLLER } from '../../../tools/release/bundle/controller-program.ts';
 import { bundleProgram } from '../../../tools/release/bundle/program-bundle.ts';
@@ -71,7 +70,6 @@ export async function benchAge(reportMeasured: (measured: Measured) => void): Pr
     const [port = 0] = await freePorts(1);
     const startAgent = async (index: number, nodeName: string) => {
       const agent = await createSimulatedAgent({ authority, pair, index, port, nodeName });
-      agent.node = { ...agent.node, features: FEATURES };
       await agent.start();
       return agent;
     };

@@ -115,7 +115,6 @@ export const FULL_REPORT: NodeReport = {
     override: 'monitor',
     runtimeConnected: true,
     policiesLoaded: true,
-    features: ['foreignRoot', 'roles', 'owners', 'credit'],
   },
   policies: { ...PAGE, policies: new Map([['shop/web', POLICY]]), removed: ['shop/cart'] },
   summary: {

@@ -94,8 +94,7 @@ async function recordReport(release: UntaggedRelease): Promise<void> {
   const { reportCodec: codec } = (await import(join(library, 'src/report-codec.ts'))) as {
     reportCodec: typeof reportCodec;
   };
-  // Reading drops the features that the release does not have.
-  const bytes = codec.encode(codec.decode(codec.encode(FULL_REPORT)));
+  const bytes = codec.encode(FULL_REPORT);
   await save(release, 'reports', [
     { sent: Buffer.from(bytes).toString('base64'), read: toPlainReport(codec.decode(bytes)) },
   ]);

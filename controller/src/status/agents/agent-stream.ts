@@ -409,10 +409,7 @@ function createLogProgress(incarnation: string): LogProgress {
   return { stored: createStoredCursor(incarnation), acknowledgedSequence: 0 };
 }
 
-/**
- * Returns whether two reports of a node agree in all the fields on which a policy's status depends. `features` is not
- * compared, because it changes only when the agent restarts, which also changes `startedAt`.
- */
+/** Returns whether two reports of a node agree in all the fields on which a policy's status depends. */
 function isSameState(previous: NodeState | undefined, next: NodeState): boolean {
   return (
     previous?.nodeName === next.nodeName &&

@@ -88,11 +88,6 @@ export const descriptor = {
                       "id": 5,
                       "protoName": "pages_first"
                     },
-                    "withRoles": {
-                      "type": "bool",
-                      "id": 6,
-                      "protoName": "with_roles"
-                    },
                     "credit": {
                       "type": "uint32",
                       "id": 7
@@ -102,7 +97,13 @@ export const descriptor = {
                       "id": 8,
                       "protoName": "spread_ms"
                     }
-                  }
+                  },
+                  "reserved": [
+                    [
+                      6,
+                      6
+                    ]
+                  ]
                 },
                 "Report": {
                   "fields": {
@@ -174,13 +175,14 @@ export const descriptor = {
                       "type": "bool",
                       "id": 10,
                       "protoName": "policies_loaded"
-                    },
-                    "features": {
-                      "rule": "repeated",
-                      "type": "string",
-                      "id": 11
                     }
-                  }
+                  },
+                  "reserved": [
+                    [
+                      11,
+                      11
+                    ]
+                  ]
                 },
                 "PolicyPage": {
                   "fields": {

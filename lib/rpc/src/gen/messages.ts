@@ -16,7 +16,6 @@ export interface WireWatchRequest {
   readonly observations: WireCursor | null;
   readonly summarySalt: string;
   readonly pagesFirst: boolean;
-  readonly withRoles: boolean;
   readonly credit: number;
   readonly spreadMs: number;
 }
@@ -40,7 +39,6 @@ export interface WireNodeState {
   readonly override: string;
   readonly runtimeConnected: boolean;
   readonly policiesLoaded: boolean;
-  readonly features: readonly string[];
 }
 
 export interface WirePolicyPage {
