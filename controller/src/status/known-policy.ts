@@ -10,7 +10,11 @@ import { digestInSteps } from '@runtime-enforcer/api/policy/policy-digest';
 import type { SpecReading } from './merging/merge-status.ts';
 import { differsOnlyInExceptions } from '@runtime-enforcer/api/status/nodes/observed-rules';
 import { addLosses } from '@runtime-enforcer/api/status/violations/lost-evidence';
-import { findLossesOfEdit, hasUnseenEdit } from '@runtime-enforcer/api/status/violations/narrowed-rules';
+import {
+  findLossesOfEdit,
+  hasUnseenEdit,
+  restartsMonitoring,
+} from '@runtime-enforcer/api/status/violations/narrowed-rules';
 import { readStoredStatus } from '@runtime-enforcer/api/status/stored-status';
 import { statusMessage } from '@runtime-enforcer/api/status/status-message';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -52,12 +56,17 @@ export interface KnownPolicy {
    * Every write of the status includes the whole list, so a failed write loses nothing.
    */
   readonly narrowings: readonly LostEvidence[];
+  /** When this leader last saw an edit that made the rules stricter, for `status.rulesSince`. */
+  readonly rulesSince: string | undefined;
   readonly requests: readonly AcknowledgementRequest[];
   /** The policy's creation time, in milliseconds since 1970. */
   readonly createdAt: number;
 }
 
-type ReadSpec = Pick<KnownPolicy, 'reading' | 'policy' | 'digest' | 'narrowings'>;
+type StricterEdits = Pick<KnownPolicy, 'narrowings' | 'rulesSince'>;
+type ReadSpec = Pick<KnownPolicy, 'reading' | 'policy' | 'digest'> & StricterEdits;
+
+const NO_EDITS: StricterEdits = { narrowings: [], rulesSince: undefined };
 
 /**
  * The results of {@link parseAhead} and {@link readAhead}, by the object of the watch event. Every view of the watch
@@ -94,7 +103,7 @@ function hasSameSpec(known: KnownPolicy, object: KubeObject): boolean {
 export function toKnownPolicy(object: KubeObject, previous?: KnownPolicy): KnownPolicy {
   const { generation, creationTimestamp, annotations } = object.metadata;
   const isSame = previous !== undefined && hasSameSpec(previous, object);
-  const { reading, policy, digest, narrowings } = isSame
+  const { reading, policy, digest, narrowings, rulesSince } = isSame
     ? previous
     : (readSpecs.get(object) ?? finishSteps(readSpec(object, previous)));
   return {
@@ -104,6 +113,7 @@ export function toKnownPolicy(object: KubeObject, previous?: KnownPolicy): Known
     policy,
     digest,
     narrowings,
+    rulesSince,
     previous: isSame ? previous.previous : toPreviousVersion(previous, policy),
     requests: acknowledgementRequests(annotations),
     createdAt: Date.parse(String(creationTimestamp)) || 0,
@@ -130,34 +140,41 @@ function* readSpec(object: KubeObject, previous: KnownPolicy | undefined): Steps
   if (parsed.ok) {
     const { spec } = parsed.value;
     const digest = yield* digestInSteps(spec);
-    const narrowings = yield* findNarrowings(object, parsed.value, previous);
-    return { reading: { ok: true, spec }, policy: parsed.value, digest, narrowings };
+    const edits = yield* findStricterEdits(object, parsed.value, previous);
+    return { reading: { ok: true, spec }, policy: parsed.value, digest, ...edits };
   }
   const problem = statusMessage(parsed.errors.map(formatFieldError).join('; '));
-  return { reading: { ok: false, problem }, policy: undefined, digest: '', narrowings: [] };
+  return { reading: { ok: false, problem }, policy: undefined, digest: '', ...NO_EDITS };
 }
 
-/**
- * Returns the edits that made a policy stricter, as items for `status.lostEvidence`. They are needed to decide whether
- * a workload is ready for protect mode. The result is empty for a policy without `binding.allPods`.
- */
-function* findNarrowings(
+/** Adds the latest edit to those that made a policy stricter. Only a policy with `binding.allPods` gets `narrowings`. */
+function* findStricterEdits(
   object: KubeObject,
   policy: WorkloadPolicy,
   previous: KnownPolicy | undefined,
-): Steps<LostEvidence[]> {
-  if (policy.spec.binding.allPods !== true) return [];
+): Steps<StricterEdits> {
+  const isKnown = previous !== undefined && previous.object.metadata.uid === object.metadata.uid;
+  // If the cache has no version to compare with and the status describes an older spec, there was an edit that this
+  // controller did not see. That edit is assumed to have made the policy stricter.
+  if (!isKnown && !hasUnseenEdit(policy, observedVersionOf(object))) return NO_EDITS;
+  const earlier = isKnown ? previous : NO_EDITS;
+  const before = isKnown ? previous.policy?.spec : undefined;
+  const { spec } = policy;
   const now = new Date().toISOString();
-  if (previous !== undefined && previous.object.metadata.uid === object.metadata.uid)
-    return addLosses(previous.narrowings, yield* findLossesOfEdit(previous.policy?.spec, policy.spec, now));
-  // The cache has no previous version of this policy to compare with. If the status describes an older spec, there was
-  // an edit that this controller did not see, so that edit is assumed to have made the policy stricter. Only two fields
-  // of the status are parsed, to save time.
+  const rulesSince = (yield* restartsMonitoring(before, spec)) ? now : earlier.rulesSince;
+  if (spec.binding.allPods !== true) return { narrowings: [], rulesSince };
+  return {
+    narrowings: addLosses(earlier.narrowings, yield* findLossesOfEdit(before, spec, now)),
+    rulesSince,
+  };
+}
+
+/** Parses only the fields of the status that say which version of the policy it describes, which saves time. */
+function observedVersionOf(object: KubeObject): WorkloadPolicyStatus {
   const { observedGeneration, observedTemporaryExceptions } = isJsonObject(object['status'])
     ? object['status']
     : {};
-  const status = statusOf({ ...object, status: { observedGeneration, observedTemporaryExceptions } });
-  return hasUnseenEdit(policy, status) ? [{ lostAt: now }] : [];
+  return statusOf({ ...object, status: { observedGeneration, observedTemporaryExceptions } });
 }
 
 /**

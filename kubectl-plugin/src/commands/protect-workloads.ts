@@ -147,7 +147,7 @@ async function previewStarts({ client }: Connection, { planned }: WorkloadPlan):
     const deniesMore = step.actions.includes('protect') || (isRestricted && isDenying(workload));
     if (own === undefined || !deniesMore) continue;
     const title = `${row.kind} ${row.namespace}/${row.name}`;
-    const rulesSinceMs = isRestricted ? Infinity : rulesSinceOf(own.metadata);
+    const rulesSinceMs = isRestricted ? Infinity : rulesSinceOf(own);
     checked.push({ title, namespace: row.namespace, pods, template: object?.template, rulesSinceMs });
   }
   // Leave workloads without pods out of the warning about restarts. `planWorkloads` already warns if a workload is

@@ -122,7 +122,7 @@ export class DenialForecast {
         before: undefined,
         after: policy.spec,
         rulesSinceMs: workload.policies.some(({ metadata }) => metadata === policy.metadata)
-          ? rulesSinceOf(policy.metadata)
+          ? rulesSinceOf(policy)
           : Infinity,
         gaps: new EvidenceGaps(undefined, policy.spec),
         showsIntruder: () => false,

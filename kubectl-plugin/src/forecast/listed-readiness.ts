@@ -100,7 +100,7 @@ function judgeUnder(
   const question = {
     policy: withoutUntilReady({ ...policy, spec }),
     witness: policy,
-    rulesSinceMs: source && rulesSinceOf(source.metadata),
+    rulesSinceMs: source && rulesSinceOf({ metadata: source.metadata }),
   };
   return checkWorkloads(facts, question).map((judged) => ({
     key: judged.key,

@@ -13,7 +13,7 @@ import {
   toUntilReadyScopes,
 } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
-import type { ObjectMeta } from '@runtime-enforcer/api/resources/object-meta';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import {
@@ -40,8 +40,8 @@ import { type Finding, findUnreported } from './workload-findings.ts';
 import { subjectsOf, toHistory } from './workload-history.ts';
 import type { Namespace } from '../model/namespace.ts';
 
-/** The annotation of a policy that records when `protect` last added rules to it. */
-export const RULES_SINCE_ANNOTATION = `${EVIDENCE_ANNOTATION}-since`;
+/** The annotation in which plugins up to 0.10.0 stored when they last added rules to a policy. */
+const RULES_SINCE_ANNOTATION = `${EVIDENCE_ANNOTATION}-since`;
 const NOT_COPIED: EnforcementProblem = {
   kind: 'notConfirmed',
   note: 'the controller has not copied the latest change of the cluster policy',
@@ -82,15 +82,18 @@ export interface WorkloadCheck extends WorkloadTraces, Readiness<Finding> {
   readonly rulesSinceMs: number;
 }
 
-/**
- * Returns when a policy was created or `protect` last added rules to it, whichever is later, in milliseconds since
- * 1970. Other edits of the rules are not covered; the policy's status records those.
- */
+/** Returns when a policy was created or last became stricter, whichever is later, in milliseconds since 1970. */
 export function rulesSinceOf({
-  creationTimestamp,
-  annotations,
-}: Pick<ObjectMeta, 'creationTimestamp' | 'annotations'>): number {
-  return Math.max(toMs(creationTimestamp), toMs(annotations.get(RULES_SINCE_ANNOTATION)));
+  metadata,
+  status,
+}: Pick<WorkloadPolicy, 'status'> & Pick<ClusterWorkloadPolicy, 'metadata'>): number {
+  const times = [
+    metadata.creationTimestamp,
+    metadata.annotations.get(RULES_SINCE_ANNOTATION),
+    status?.rulesSince,
+  ];
+  // Cut off the milliseconds, because this time is compared with the timestamps of pods, which have whole seconds.
+  return Math.floor(Math.max(...times.map(toMs)) / 1_000) * 1_000;
 }
 
 /** Returns the policy without the exceptions with which `--ready-after` keeps workloads in monitor mode. */
@@ -150,7 +153,7 @@ class NamespaceEvidence {
       // apply to all pods, so it cannot serve as the previous spec. The converted policy is treated as a new one.
       before: stored?.spec.binding.allPods === true ? stored.spec : undefined,
       after: policy.spec,
-      rulesSinceMs: witness === undefined ? Infinity : Math.max(rulesSinceMs, rulesSinceOf(witness.metadata)),
+      rulesSinceMs: witness === undefined ? Infinity : Math.max(rulesSinceMs, rulesSinceOf(witness)),
       gaps: new EvidenceGaps(witness?.status, policy.spec, witness?.spec),
       showsIntruder: ({ source, exec }) =>
         (source === 'violation' && isSuspectedAttack(exec, evidence)) ||

@@ -223,6 +223,12 @@ spec:
                     generation, the status does not include the latest edit yet.
                   format: int64
                   minimum: 0
+                rulesSince:
+                  type: string
+                  format: date-time
+                  description: >-
+                    When an edit last made the rules stricter. A pod that started earlier does not show that its
+                    workload can start under the present rules.
                 observedRules:
                   type: object
                   description: >-

@@ -36,6 +36,7 @@ import {
   temporaryDigestOf,
   withObservedExceptions,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { later } from '@runtime-enforcer/api/schema/timestamp';
 
 /**
  * The parsed spec of a policy, or the reason why the spec is invalid. The API server can store an invalid spec: for
@@ -73,6 +74,8 @@ export interface StatusInput {
    * written, or an edit made the rules stricter.
    */
   readonly unrecorded?: readonly LostEvidence[];
+  /** The time of an edit that made the rules stricter. The status keeps a later time. */
+  readonly rulesSince?: string | undefined;
   /**
    * The nodes that have an agent. The status stores how far it has read each node's violation log. If there is no room
    * for all these positions, the positions of nodes without an agent are dropped first.
@@ -154,8 +157,9 @@ export function policyStatus(input: StatusInput): StatusOutcome {
  * fields `observedRules` and `observedTemporaryExceptions` hold their digests.
  */
 function withObservedVersion(input: StatusInput): WorkloadPolicyStatus {
-  const { reading, generation, before, verdicts, previousSpec } = input;
+  const { reading, generation, before, verdicts, previousSpec, rulesSince } = input;
   const { observedRules: _previous, ...others } = before;
+  if (rulesSince !== undefined) others.rulesSince = later(before.rulesSince ?? rulesSince, rulesSince);
   if (!reading.ok) return withObservedExceptions(others, undefined);
   const status = withObservedExceptions(others, temporaryDigestOf(reading.spec));
   if (generation === undefined) return status;

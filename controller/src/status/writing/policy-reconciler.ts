@@ -349,6 +349,7 @@ export class PolicyReconciler {
       podNodes,
       batches,
       unrecorded: [...(this.#rejected.get(key) ?? []), ...known.narrowings],
+      rulesSince: known.rulesSince,
       nodeNames: fleet.nodes().byName.keys(),
       recentNodes: pods.recentNodes(),
       requests: known.requests,

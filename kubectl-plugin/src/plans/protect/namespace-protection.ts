@@ -130,7 +130,7 @@ export function toNamespaceWrite(
     mode: policy.spec.mode,
     targets: [{ namespace: state, policy }],
     evidence,
-    rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous.metadata),
+    rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous),
     restartsEvidence: isUntried,
     effects: [allowed, describeShellRule(additions)].filter((each) => each !== undefined),
     notes: [],

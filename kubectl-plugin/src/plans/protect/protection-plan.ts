@@ -196,11 +196,11 @@ function withUnchangedSpec(write: PolicyWrite): PolicyWrite {
   return { ...write, change };
 }
 
-function toStep({ verb, handle, current, change, restartsEvidence }: PolicyWrite): Write {
+function toStep({ verb, handle, current, change }: PolicyWrite): Write {
   if (verb === 'create')
     return { write: async () => await createWithRules(handle, current, change(current)) };
   if (verb === 'convert') return { write: async () => await handle.update(change) };
-  return { write: async () => await writeRules(handle, change, { restartsEvidence }) };
+  return { write: async () => await writeRules(handle, change) };
 }
 
 /** Says what the written policies deny if all of them are in monitor mode, and otherwise returns no line. */

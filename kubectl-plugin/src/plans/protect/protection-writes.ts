@@ -56,10 +56,7 @@ export interface PolicyWrite {
   readonly evidence: Evidence | undefined;
   /** The time since which the policy has had its present rules, in ms since 1970. It is Infinity for a new policy. */
   readonly rulesSinceMs: number;
-  /**
-   * Whether the write records that the rules have changed now. The time for which the workloads have been monitored is
-   * then counted from zero again.
-   */
+  /** Whether the write adds rules that have not been monitored, or deletes the violations of the trial that did so. */
   readonly restartsEvidence: boolean;
   /** Sentences for the final report that say what the written rules allow or deny. */
   readonly effects: readonly string[];

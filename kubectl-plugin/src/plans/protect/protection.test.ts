@@ -73,12 +73,12 @@ describe.each([
     expect(stderr).toMatch(/no first start on an empty persistent volume.*: Pod shop\/filled\n/);
   });
 
-  it('does not count a start from before further rules', async () => {
+  it('does not count a start while further rules have not reached the copy', async () => {
     const { cluster, putPod } = createScene(spec);
     putPod('web', AFTER);
     await cluster.run('protect cluster --deny /usr/bin/apt --no-wait');
     expect((await cluster.run(ADOPT)).stderr).toMatch(
-      /Pod shop\/web: its pods started before the current rules applied/,
+      /0 are ready for protect mode[^]*Pod shop\/web: the controller has not copied the latest change/,
     );
   });
 });

@@ -212,7 +212,7 @@ async function readDraft(
       mode: policy.spec.mode,
       targets: toTargets(clusterPolicyOf(changed), namespaces),
       evidence: policy.spec.mode === 'protect' ? evidence : undefined,
-      rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous.metadata),
+      rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf({ metadata: previous.metadata }),
       restartsEvidence: edit.restartsEvidence || losesEvidence,
       effects,
       notes: edit.notes ?? [],

@@ -3,11 +3,10 @@
 import type { V1PersistentVolumeClaim } from '@kubernetes/client-node';
 import { persistentMounts } from '@runtime-enforcer/api/learning/learning-coverage';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { type Pod, type Stored, toMs } from '../../base/kube-types.ts';
 import { ignoreForbidden, listObjects, type TypedResource } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
-import { RULES_SINCE_ANNOTATION } from '../../forecast/workload-readiness.ts';
 import { toWarnings } from '../plan.ts';
 import type { Warning } from '../../base/terminal.ts';
 
@@ -28,13 +27,6 @@ export interface CheckedWorkload {
    * The time since which the present rules have monitored the workload, in ms since 1970. Infinity if they never have.
    */
   readonly rulesSinceMs: number;
-}
-
-export function withRulesSince(object: KubeObject, now: Date): KubeObject {
-  // Cut off the milliseconds, because this time is compared with the timestamps of pods, which have whole seconds.
-  const since = `${now.toISOString().slice(0, 19)}Z`;
-  const annotations = { ...object.metadata.annotations, [RULES_SINCE_ANNOTATION]: since };
-  return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
 /** Warns of the workloads in which no pod has been created since the present rules took effect. */

@@ -352,8 +352,7 @@ function changePolicy(connection: Connection, entry: Entry): readonly PlanStep[]
       );
     return toPolicyChange(entry)(object);
   }
-  if (has(entry, 'restrict'))
-    return [{ write: async () => await writeRules(policy, change, { restartsEvidence: true }) }];
+  if (has(entry, 'restrict')) return [{ write: async () => await writeRules(policy, change) }];
   const changeMode: Change = (object) => toModeOf(entry)(object) && change(object);
   return [{ write: async () => await policy.update(changeMode) }];
 }

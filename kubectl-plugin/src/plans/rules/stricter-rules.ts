@@ -17,25 +17,20 @@ import {
 import { findTool, toFileLines } from '../../cluster/git-managers.ts';
 import type { ObjectHandle } from '../../cluster/objects.ts';
 import type { Plan } from '../plan.ts';
-import { withRulesSince } from '../protect/unseen-starts.ts';
-import { clusterNow } from '../../base/cluster-clock.ts';
 
 /**
  * Updates a policy, and copies the changed rules into its last-applied-configuration annotation. A later client-side
  * apply may remove the exceptions that came with these rules. Because of the annotation, that apply also removes the
  * rules, which would otherwise deny what the workloads need. For a policy that is applied server-side, `handle.update`
  * has the same effect, because it makes the applying tool the owner of the changed fields.
- * @param restartsEvidence whether to record that the rules changed now, so the time in monitor mode starts again
  */
 export async function writeRules(
   handle: ObjectHandle,
   change: (current: KubeObject) => KubeObject,
-  { restartsEvidence }: { readonly restartsEvidence: boolean },
 ): Promise<unknown> {
   return await handle.update((current) => {
     const changed = change(current);
-    const paths = findChangedRules(current, changed);
-    return withLastApplied(restartsEvidence ? withRulesSince(changed, clusterNow()) : changed, paths);
+    return withLastApplied(changed, findChangedRules(current, changed));
   });
 }
 

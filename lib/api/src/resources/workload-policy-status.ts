@@ -165,6 +165,8 @@ export const workloadPolicyStatus = withDefaults(
       observedTemporaryExceptions: text({ max: 63 }),
       /** A summary of the rules that this status reflects. See status/nodes/observed-rules.ts. */
       observedRules,
+      /** When an edit last made the rules stricter. See `restartsMonitoring`. */
+      rulesSince: timestamp,
       phase: oneOf(POLICY_PHASES),
       ...usage,
       totalNodes: count,

@@ -1,4 +1,4 @@
-// Computes the entries of `status.lostEvidence` for an edit that makes a policy stricter. Execs that the earlier rules
+// Computes `status.rulesSince` and the entries of `status.lostEvidence` for an edit that makes a policy stricter. Execs that the earlier rules
 // allowed were never reported, so the status cannot show whether the new rules would deny them.
 import type { Steps } from '../../base/steps.ts';
 import { findHidingRules, findNarrowedScopes, type NarrowedScope } from '../../policy/changes/narrowing.ts';
@@ -30,6 +30,23 @@ export function* findLossesOfEdit(
   for (const grant of yield* findHidingRules(removed, after))
     losses.push(...toLosses(grant, earlier(grant.until, now)));
   return losses;
+}
+
+/**
+ * Returns whether an edit makes a policy stricter, so that the time of monitoring begins again for all its pods. In a
+ * policy for all pods, a rule for only some of them does not count, because `status.lostEvidence` names those pods.
+ * @param before the spec before the edit, or undefined if that is unknown or invalid
+ */
+export function* restartsMonitoring(
+  before: WorkloadPolicySpec | undefined,
+  after: WorkloadPolicySpec,
+): Steps<boolean> {
+  const isForAll = after.binding.allPods === true;
+  if (before === undefined || (isForAll && before.binding.allPods !== true)) return true;
+  const scopes = yield* findNarrowedScopes(before, after);
+  return scopes.some(
+    ({ workload, image, container }) => !isForAll || (workload ?? image ?? container) === undefined,
+  );
 }
 
 /**
