@@ -2,6 +2,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
+import { formatProse, isProse } from '../base/prose.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { fillJsonPath } from './json-path.ts';
@@ -17,18 +18,19 @@ export interface PrintedTable<Row> {
   readonly empty: string;
 }
 
-/** Prints JSON, YAML or a JSONPath template, with control characters escaped. */
+/** Prints JSON, YAML or a JSONPath template, with commands as text and with control characters escaped. */
 export function printData(
   terminal: Terminal,
   format: DataFormat,
   data: Readonly<Record<string, unknown>> | readonly unknown[],
 ): void {
+  const text = JSON.stringify(data, (_, value: unknown) => (isProse(value) ? formatProse(value) : value), 2);
   if (format.kind === 'json') {
-    terminal.write(`${escapeInQuotes(JSON.stringify(data, null, 2))}\n`);
+    terminal.write(`${escapeInQuotes(text)}\n`);
     return;
   }
   // All formats must show the same values, and an exception's workload has its stored spelling only in JSON.
-  const json = JSON.parse(JSON.stringify(data)) as Readonly<Record<string, unknown>> | unknown[];
+  const json = JSON.parse(text) as Readonly<Record<string, unknown>> | unknown[];
   if (format.kind === 'jsonpath') terminal.write(fillJsonPath(format.template, json, escapeUnprintable));
   else terminal.write(escapeInQuotes(yamlText(Array.isArray(json) ? { items: json } : json)));
 }

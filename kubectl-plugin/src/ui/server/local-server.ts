@@ -6,6 +6,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { formatProse, isProse } from '../../base/prose.ts';
 import { reportError } from '../../base/error-text.ts';
 import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
@@ -120,7 +121,7 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
  * JSON response. A tenant could use such characters to disguise a name.
  */
 function toPrintable(_key: string, value: unknown): unknown {
-  return typeof value === 'string' ? escapeUnprintable(value) : value;
+  return isProse(value) ? escapeUnprintable(formatProse(value)) : value;
 }
 
 function isSameSecret(one: string, other: string): boolean {
