@@ -3,7 +3,6 @@
 import { Command, CommanderError, Option } from 'commander';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { ClusterReader } from '../cluster/cluster-reader.ts';
 import { KUBE_FLAGS, type KubeFlags } from '../cluster/kube-flags.ts';
 import { type CommandContext, createCommandOptions } from '../cluster/command-context.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
@@ -15,6 +14,7 @@ import { normalizeArguments } from './arguments.ts';
 import type { CommandSpec } from './command-spec.ts';
 import { DEFAULT_WIDTH, formatCommandHelp, formatOperand, formatTiers, wrapHelpText } from './help.ts';
 import type { OptionSpec } from '../base/option-spec.ts';
+import { withNewReader } from '../cluster/connection.ts';
 
 const HELP_CODES = new Set(['commander.help', 'commander.helpDisplayed', 'commander.version']);
 const USAGE_PREFIX = /^error: /;
@@ -112,8 +112,7 @@ function withUserTexts(
         screen.keepWhole(response);
         return response;
       };
-      const client = { ...connection.client, request };
-      return { ...connection, client, reader: new ClusterReader(client) };
+      return withNewReader({ ...connection, client: { ...connection.client, request } });
     },
   };
 }

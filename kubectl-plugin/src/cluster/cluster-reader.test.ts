@@ -3,6 +3,7 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import { ClusterReader } from './cluster-reader.ts';
+import { withNewReader } from './connection.ts';
 import { findObject, listObjects, PODS } from './objects.ts';
 
 function setUp(forbiddenPath?: string) {
@@ -49,6 +50,23 @@ describe('a ClusterReader', () => {
     const { reader } = setUp('/api/v1/pods');
     await expect(reader.list(PODS, undefined)).rejects.toThrow(ApiError);
     expect(await reader.list(PODS, 'shop')).toHaveLength(2);
+  });
+
+  it("sees a write of its connection's client, but not a dry run or another client's write", async () => {
+    const { client: other } = setUp();
+    const { client, reader } = withNewReader({
+      client: other,
+      namespace: 'shop',
+      close: () => Promise.resolve(),
+    });
+    const remove = (name: string) =>
+      ({ method: 'DELETE', path: `/api/v1/namespaces/shop/pods/${name}` }) as const;
+    await listObjects(reader, PODS, 'shop');
+    await other.request(remove('bare'));
+    await client.request({ ...remove('web'), query: { dryRun: 'All' } });
+    expect(await listObjects(reader, PODS, 'shop')).toHaveLength(2);
+    await client.request(remove('web'));
+    expect(await listObjects(reader, PODS, 'shop')).toEqual([]);
   });
 
   it('fetches an object once, and refuses to write', async () => {

@@ -1,8 +1,9 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { collectionPath } from '@runtime-enforcer/kube/resource-path';
-import { recordOf, type Stored } from '../base/kube-types.ts';
-import { listObjects, type TypedResource } from './objects.ts';
+import { listAllPages } from '@runtime-enforcer/kube/paged-list';
+import { collectionPath, type Resource } from '@runtime-enforcer/kube/resource-path';
+import { recordOf } from '../base/kube-types.ts';
 
 /** Matches the label selectors that the reader can evaluate itself: `key`, `!key` and `key=value`. */
 const SIMPLE_SELECTOR = /^(?:!(?<absent>[\w./-]+)|(?<present>[\w./-]+)(?:=(?<value>[\w.-]+))?)$/;
@@ -11,8 +12,8 @@ const SIMPLE_SELECTOR = /^(?:!(?<absent>[\w./-]+)|(?<present>[\w./-]+)(?:=(?<val
  * Reads the cluster for one command, or for one action of the browser page, and remembers each answer and each error.
  * All parts of a command therefore see the same objects, and none of them has to pass its lists on to the others.
  *
- * A reader never sees a later change. So code that waits for a change, or that reads after a write, must use the plain
- * client or a new reader.
+ * A reader does not see what others change afterwards. So code that waits for a change, or that reads an object in
+ * order to write it back, must use the plain client.
  */
 export class ClusterReader implements ApiClient {
   readonly #client: ApiClient;
@@ -27,17 +28,17 @@ export class ClusterReader implements ApiClient {
    * Lists the objects in a namespace, or in all namespaces if it is undefined, sorted by namespace and name. If a list
    * that includes these objects was requested before, they are taken from that list.
    */
-  async list<T extends KubeObject = Stored>(
-    resource: TypedResource<T>,
+  async list(
+    resource: Resource,
     namespace: string | undefined,
     selector?: string,
-  ): Promise<readonly T[]> {
+  ): Promise<readonly KubeObject[]> {
     const keyOf = (scope: string | undefined, labels = '') => `${collectionPath(resource, scope)}?${labels}`;
     const matches = toMatcher(selector);
     const wider = [keyOf(undefined, selector), ...(matches ? [keyOf(namespace), keyOf(undefined)] : [])]
       .map((key) => this.#lists.get(key))
       .filter((each) => each !== undefined);
-    const objects = this.#lists.getOrInsertComputed(keyOf(namespace, selector), async () => {
+    return await this.#lists.getOrInsertComputed(keyOf(namespace, selector), async () => {
       for (const list of wider) {
         // A user who may not list all namespaces may still list this one, so the error of a wider list is not final.
         const all = await list.catch(() => undefined);
@@ -46,9 +47,15 @@ export class ClusterReader implements ApiClient {
           namespace === undefined || metadata.namespace === namespace;
         return all.filter((object) => isInScope(object) && (matches?.(object) ?? true));
       }
-      return await listObjects(this.#client, resource, namespace, selector);
+      const request = { path: collectionPath(resource, namespace), query: { labelSelector: selector } };
+      return (await listAllPages(this.#client, request)).objects.toSorted(byNamespaceAndName);
     });
-    return (await objects) as readonly T[];
+  }
+
+  /** Forgets all answers, which a write of the command has made outdated. */
+  forget(): void {
+    this.#lists.clear();
+    this.#responses.clear();
   }
 
   /** Sends a GET request, unless the same request was sent before. Throws for any other method. */
@@ -72,4 +79,8 @@ function toMatcher(selector: string | undefined): ((object: KubeObject) => boole
     if (value !== undefined) return labels[present] === value;
     return Object.hasOwn(labels, present) === (absent === undefined);
   };
+}
+
+function byNamespaceAndName({ metadata: one }: KubeObject, { metadata: other }: KubeObject): number {
+  return compareText(one.namespace ?? '', other.namespace ?? '') || compareText(one.name, other.name);
 }

@@ -40,7 +40,7 @@ const printedWarnings = new Set<string>();
 /** An API server, and the namespace that commands work in. */
 export interface Connection {
   readonly client: ApiClient;
-  /** Reads through `client`, and remembers the answers. Code that waits or reads after a write must not use it. */
+  /** Reads through `client`, and remembers the answers. Code that waits for a change must not use it. */
   readonly reader: ClusterReader;
   readonly namespace: string;
   /** The name of the kubeconfig context, if one is used. */
@@ -94,9 +94,22 @@ export function connect(options: ConnectionOptions): Connection {
   };
 }
 
-/** Returns the connection with a reader that has read nothing yet, and so sees the changes that were made since. */
+/**
+ * Returns the connection with a reader that has read nothing yet. The reader forgets its answers after each write of
+ * the returned client, except a dry run.
+ */
 export function withNewReader(connection: Omit<Connection, 'reader'>): Connection {
-  return { ...connection, reader: new ClusterReader(connection.client) };
+  const { client } = connection;
+  const reader = new ClusterReader(client);
+  const request: ApiClient['request'] = async (given) => {
+    try {
+      return await client.request(given);
+    } finally {
+      const { method = 'GET', query } = given;
+      if (method !== 'GET' && query?.['dryRun'] === undefined) reader.forget();
+    }
+  };
+  return { ...connection, client: { ...client, request }, reader };
 }
 
 /** Adds the proxy from the environment variables, unless the kubeconfig or `--proxy-url` already sets a proxy. */

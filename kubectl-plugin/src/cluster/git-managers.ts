@@ -12,9 +12,8 @@ import { recordOf, type Stored } from '../base/kube-types.ts';
 import { indentLine, toVerbatimLines, type Verbatim } from '../base/line.ts';
 import { type Terminal, type Warning, writeNote } from '../base/terminal.ts';
 import { findApplier, isAppliedByTerraform, isOfHelm3 } from './applied-fields.ts';
-import type { Connection } from './connection.ts';
 import { findBuiltInWorkload, templatePolicy } from './workloads.ts';
-import { ClusterReader } from './cluster-reader.ts';
+import type { Connection } from './connection.ts';
 
 /**
  * The tools that apply objects from a repository, with the labels, annotations and field manager that identify each.
@@ -54,7 +53,7 @@ const POLICY_KINDS: ReadonlySet<string | undefined> = new Set([
  * reads the object before changing it.
  */
 export function withGitWarnings(
-  connection: Omit<Connection, 'reader'>,
+  connection: Connection,
   terminal: Terminal,
   showsChange: boolean,
 ): Connection {
@@ -91,8 +90,7 @@ export function withGitWarnings(
     writeNote(terminal, await describeWrite(before, response, after));
     return response;
   };
-  const warning = { ...client, request };
-  return { ...connection, client: warning, reader: new ClusterReader(warning) };
+  return { ...connection, client: { ...client, request } };
 }
 
 /**

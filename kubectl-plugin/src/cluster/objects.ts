@@ -1,7 +1,6 @@
 // This file reads, parses and updates Kubernetes objects for the commands. An update reads the object, changes it and
 // writes it back, and starts again after a conflict.
 import { isDeepStrictEqual } from 'node:util';
-import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   CLUSTER_WORKLOAD_POLICIES,
@@ -41,7 +40,6 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { ContendedError, updateWithResult } from '@runtime-enforcer/kube/optimistic-update';
-import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import {
   collectionPath,
   objectPath,
@@ -55,6 +53,7 @@ import { PluginError } from '../base/plugin-error.ts';
 import { inNamespace, named } from '../output/named.ts';
 import { toHandoverCommand, withFieldsOfApplier } from './applied-fields.ts';
 import { toClusterPolicyOutline, toPolicyOutline } from '@runtime-enforcer/api/resources/policy-outline';
+import { ClusterReader } from './cluster-reader.ts';
 
 /** An API resource, together with the TypeScript type `T` of its objects. */
 export interface TypedResource<T extends KubeObject = Stored> extends Resource {
@@ -144,16 +143,18 @@ export function notFound(
   return new PluginError(`${singular} ${quote(name)} not found${inNamespace(namespace)}`, remedy);
 }
 
-/** Lists the objects in a namespace, or in all namespaces if it is undefined, sorted by namespace and name. */
+/**
+ * Lists the objects in a namespace, or in all namespaces if it is undefined, sorted by namespace and name. A
+ * ClusterReader may answer from an earlier list, whereas any other client sends a request.
+ */
 export async function listObjects<T extends KubeObject = Stored>(
   client: ApiClient,
   resource: TypedResource<T>,
   namespace: string | undefined,
   labelSelector?: string,
 ): Promise<readonly T[]> {
-  const path = collectionPath(resource, namespace);
-  const { objects } = await listAllPages(client, { path, query: { labelSelector } });
-  return objects.toSorted(byNamespaceAndName) as T[];
+  const reader = client instanceof ClusterReader ? client : new ClusterReader(client);
+  return (await reader.list(resource, namespace, labelSelector)) as readonly T[];
 }
 
 /**
@@ -435,8 +436,4 @@ function describeUnreadable(
   [first]: readonly FieldError[],
 ): string {
   return `${kind} ${quote(metadata.name)} cannot be read: ${first === undefined ? '' : formatFieldError(first)}`;
-}
-
-function byNamespaceAndName({ metadata: one }: KubeObject, { metadata: other }: KubeObject): number {
-  return compareText(one.namespace ?? '', other.namespace ?? '') || compareText(one.name, other.name);
 }

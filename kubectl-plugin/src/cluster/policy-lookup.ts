@@ -19,7 +19,7 @@ import {
 } from './objects.ts';
 import { isClusterPolicyOperand, policyName } from './resource-names.ts';
 
-type Place = Pick<Connection, 'client' | 'namespace'>;
+type Place = Pick<Connection, 'reader' | 'namespace'>;
 
 /**
  * Returns the policies in a namespace that a command's operand refers to. That is the WorkloadPolicy with this name if
@@ -31,15 +31,15 @@ export async function findPolicies(
   place: Place,
   operand: string,
 ): Promise<readonly [KubeObject, ...KubeObject[]]> {
-  const { client, namespace } = place;
+  const { reader, namespace } = place;
   const name = policyName(operand);
   const own = isClusterPolicyOperand(operand)
     ? undefined
-    : await findObject(client, POLICIES, { namespace, name });
+    : await findObject(reader, POLICIES, { namespace, name });
   if (own !== undefined) return [own];
-  const [enforced, ...others] = await listPolicyCopies(client, name, namespace);
+  const [enforced, ...others] = await listPolicyCopies(reader, name, namespace);
   if (enforced !== undefined) return [enforced, ...others];
-  const elsewhere = await listPolicyCopies(client, name, undefined);
+  const elsewhere = await listPolicyCopies(reader, name, undefined);
   if (elsewhere.length === 0) throw notFound(POLICIES, { namespace, name });
   const namespaces = new Set(elsewhere.map(({ metadata }) => metadata.namespace ?? ''));
   throw new PluginError(
@@ -68,7 +68,7 @@ export async function findPolicyName(place: Place, operand: string): Promise<str
  * is returned unchanged.
  */
 export async function inNamespaceOf(connection: Connection, operand: string): Promise<Connection> {
-  const copies = await listPolicyCopies(connection.client, policyName(operand), undefined);
+  const copies = await listPolicyCopies(connection.reader, policyName(operand), undefined);
   const namespaces = copies.flatMap(({ metadata }) => metadata.namespace ?? []);
   const [first] = namespaces;
   return first === undefined || namespaces.includes(connection.namespace)
@@ -81,7 +81,7 @@ export async function inNamespaceOf(connection: Connection, operand: string): Pr
  * trial come last. The list is empty if the user may not list policies.
  */
 export async function listPolicyCopies(
-  client: Place['client'],
+  client: Connection['client'],
   clusterPolicy: string,
   namespace: string | undefined,
 ): Promise<readonly KubeObject[]> {

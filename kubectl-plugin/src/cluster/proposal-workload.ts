@@ -43,16 +43,16 @@ export async function readProposalWorkload(
   connection: Connection,
   proposal: WorkloadPolicyProposal,
 ): Promise<ProposalWorkload> {
-  const [{ client, namespace }, { metadata }] = [connection, proposal];
+  const [{ reader, namespace }, { metadata }] = [connection, proposal];
   const workload = metadata.ownerReferences[0] ?? workloadOfProposal(metadata.name);
   const custom = workload && customKind(workload);
   const resource =
     custom === undefined
       ? WORKLOADS.find(({ kind }) => kind === workload?.kind)
-      : await findCustomWorkload(client, custom);
+      : await findCustomWorkload(reader, custom);
   const unknown = { podSpec: undefined, tool: undefined };
   if (workload === undefined || resource === undefined) return unknown;
-  const object = await findObject(client, resource, { namespace, name: workload.name }).catch(
+  const object = await findObject(reader, resource, { namespace, name: workload.name }).catch(
     ignoreForbidden,
   );
   if (object === undefined) return unknown;
@@ -82,9 +82,9 @@ async function findAdmittedSpec(
  * Lists the unfinished pods whose names start with the name of the proposal's workload. The result can include pods of
  * another workload, such as those of `web-api` for `web`.
  */
-async function listPods({ client, namespace }: Connection, proposal: WorkloadPolicyProposal): Promise<Pod[]> {
+async function listPods({ reader, namespace }: Connection, proposal: WorkloadPolicyProposal): Promise<Pod[]> {
   const prefix = proposalWorkload(proposal)?.name.slice(0, POD_NAME_PREFIX_MAX) ?? '';
-  const pods = await listObjects(client, PODS, namespace);
+  const pods = await listObjects(reader, PODS, namespace);
   return pods.filter((pod) => pod.metadata.name.startsWith(prefix) && !isFinished(pod));
 }
 

@@ -27,10 +27,10 @@ export const acknowledge = createWriteCommand(EDITING, async (context, [operand,
   if (isEverywhere && name !== undefined)
     throw new UsageError('a policy cannot be combined with --all-namespaces');
   const connection = await context.connect();
-  const { client, namespace } = connection;
+  const { reader, namespace } = connection;
   const objects =
     operand === undefined
-      ? await listObjects(client, POLICIES, isEverywhere ? undefined : namespace)
+      ? await listObjects(reader, POLICIES, isEverywhere ? undefined : namespace)
       : await findPolicies(connection, operand);
   // If the user named a cluster policy that has a trial, `objects` holds two copies of it: first the enforced copy, and
   // then the trial's copy. The same violation ID can occur in both copies, so IDs refer only to the first.

@@ -16,7 +16,7 @@ export const bind: RunCommand = createWriteCommand(
     const policy = given === undefined ? undefined : policyName(given);
     const { type, name } = splitWorkload(operand);
     const connection = await connect();
-    const custom = findBuiltInWorkload(type) ? undefined : await findCustomWorkload(connection.client, type);
+    const custom = findBuiltInWorkload(type) ? undefined : await findCustomWorkload(connection.reader, type);
     if (custom && options.flag('wait'))
       throw new PluginError(`--wait does not support ${custom.kind}`, 'run the command without --wait');
     return await planBinding(

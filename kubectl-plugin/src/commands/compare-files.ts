@@ -67,13 +67,13 @@ export async function diffFiles(
     const namespace = namespaceOf({ writtenNamespace: manifest.namespace }, flags, connection);
     return { ...object, metadata: { ...object.metadata, namespace } };
   });
-  const { client } = connection;
-  const ofCluster = manifests.some(isClusterPolicy) ? await listClusterPolicies(client) : [];
+  const { reader } = connection;
+  const ofCluster = manifests.some(isClusterPolicy) ? await listClusterPolicies(reader) : [];
   const stored = ofCluster.filter(({ metadata }) => only === undefined || metadata.name === only);
   if (isWholeCluster) {
-    stored.push(...(await listAllPolicies(client, terminal)));
+    stored.push(...(await listAllPolicies(reader, terminal)));
   } else {
-    for (const namespace of namespacesOf(given)) stored.push(...(await listOwnPolicies(client, namespace)));
+    for (const namespace of namespacesOf(given)) stored.push(...(await listOwnPolicies(reader, namespace)));
   }
 
   for (const object of given.filter(({ metadata }) => storedExceptionsOf(metadata) !== undefined))
@@ -94,7 +94,7 @@ export async function diffFiles(
   }
   const differing = new Set(differences.map(({ policy }) => policy));
   const changed = given.filter((each) => differing.has(titleOfPolicy(each)));
-  for (const warning of await previewApply(client, [...ofCluster, ...stored], changed))
+  for (const warning of await previewApply(reader, [...ofCluster, ...stored], changed))
     writeNote(terminal, warning);
   return differences.length === 0 ? EXIT_OK : EXIT_FINDING;
 }

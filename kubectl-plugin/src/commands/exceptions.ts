@@ -50,12 +50,12 @@ const createColumns = (nowMs: number): readonly Column<ExceptionRow>[] => [
 /** Implements `policy exceptions`, which lists the exceptions of cluster policies and of WorkloadPolicies. */
 export const exceptions: RunCommand = async ({ terminal, connect, now }, _operands, options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
-  const { client, namespace: own } = await connect();
+  const { reader, namespace: own } = await connect();
   const namespace = options.flag('all-namespaces') ? undefined : own;
   const [ofCluster, objects, containers] = await Promise.all([
-    listClusterPolicies(client).catch(ignoreForbidden),
-    listObjects(client, POLICIES, namespace),
-    fetchCheckedContainers(client, namespace),
+    listClusterPolicies(reader).catch(ignoreForbidden),
+    listObjects(reader, POLICIES, namespace),
+    fetchCheckedContainers(reader, namespace),
   ]);
   const sources = (ofCluster ?? []).map(clusterPolicyOrOutlineOf);
   const policies = objects.map(policyOrOutlineOf);

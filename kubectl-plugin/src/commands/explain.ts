@@ -186,13 +186,13 @@ async function readExec(
   connection: Connection,
   { pod, podWorkload, workload, container, path, caller, command }: Question,
 ): Promise<{ exec: Writable<ExecQuery>; events: readonly ContainerEvent[] | undefined }> {
-  const { client, namespace } = connection;
+  const { reader, namespace } = connection;
   const labels = labelsOf(pod);
   const nodeName = nodeOf(pod);
   const [policies, { agentNodes, productNamespaces, outage }, events] = await Promise.all([
     readPolicies(connection, labels.get(POLICY_LABEL), terminal.note),
-    findAgents(client),
-    findContainerEvents(client, namespace),
+    findAgents(reader),
+    findContainerEvents(reader, namespace),
   ]);
   const running = pod.status?.containerStatuses?.find(
     ({ name, state }) => name === container && state?.running,
@@ -233,7 +233,7 @@ function volumeOf({ spec, status }: Pod, container: string, path: string): PodVo
 }
 
 async function findNextSteps(
-  { client, namespace }: Connection,
+  { reader, namespace }: Connection,
   { podName, path, policies: neighbours }: ExecQuery,
   { basis, resolvedPath }: ExecDecision,
 ): Promise<Omit<Explanation, 'exec' | 'verdict' | 'undenied'>> {
@@ -246,7 +246,7 @@ async function findNextSteps(
     workloadName: subject.workload?.name ?? '',
     image: subject.image ?? '',
   };
-  const [placed = exec] = await withImageReasons(client, namespace, [exec]);
+  const [placed = exec] = await withImageReasons(reader, namespace, [exec]);
 
   // `objecting` holds the policies that do not allow the exec. If it holds both a cluster policy and its trial, suggest
   // a change only for the cluster policy. An exception that is added there applies to the trial too.
@@ -260,7 +260,7 @@ async function findNextSteps(
   const twin = targets.find((each) => each === `/usr${path}`);
   const isTargetUnknown = targets.length > 0 && twin === undefined;
   const evidence = new NamespaceEvidence(neighbours).find(basis.records);
-  const records = await withImageReasons(client, namespace, evidence?.records ?? []);
+  const records = await withImageReasons(reader, namespace, evidence?.records ?? []);
   const storedSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, records));
   // If the command of a denied shell is unknown, `nextSteps` suggests recording the arguments of violations. Only in
   // that case does `adviseOnReleases` look for a better suggestion. If the denials began with a new version of the
@@ -268,9 +268,9 @@ async function findNextSteps(
   const isUnknown = nextSteps.some(({ options }) => options.some(({ kind }) => kind === 'record'));
   return {
     storedSteps,
-    releaseSteps: isUnknown ? await adviseOnReleases(client, storedSteps) : [],
+    releaseSteps: isUnknown ? await adviseOnReleases(reader, storedSteps) : [],
     evidence,
-    pods: evidence && (await listPodsByName(client, namespace)),
+    pods: evidence && (await listPodsByName(reader, namespace)),
     nextSteps,
     allowCommands: isTargetUnknown ? [] : listAllowCommands(nextSteps, 'explain', twin),
   };
@@ -392,7 +392,7 @@ function parseSubject(operand: string) {
     const isOwn = (each: ViolationRecord) => each.podName === podName;
     if (pod === undefined)
       return { pod: (await recallPod(connection, `pod ${podName}`, isOwn, note)) ?? (await get()) };
-    return { pod, podWorkload: findWorkloadOf(pod, await readPodOwners(connection.client, [pod])) };
+    return { pod, podWorkload: findWorkloadOf(pod, await readPodOwners(connection.reader, [pod])) };
   };
 }
 
@@ -446,11 +446,11 @@ function mayBeKubectlExec(exec: RecordedExec, pod: Pod): boolean {
  * a PluginError if a policy that may apply to the pod cannot be parsed.
  */
 async function readPolicies(
-  { client, namespace }: Connection,
+  { reader, namespace }: Connection,
   named: string | undefined,
   note: (line: string) => void,
 ): Promise<readonly WorkloadPolicy[]> {
-  const policies = await listPolicies(client, namespace).catch(ignoreForbidden);
+  const policies = await listPolicies(reader, namespace).catch(ignoreForbidden);
   if (policies !== undefined) {
     for (const policy of policies.filter((each) => !isReadable(each))) {
       const cause = policy.unreadable?.cause ?? '';
@@ -464,7 +464,7 @@ async function readPolicies(
     "warning: you may not list policies, so the namespace's default and policies for all pods are not considered",
   );
   if (named === undefined || objectNameError(named, []) !== undefined) return [];
-  const object = await objectAt({ client, namespace }, POLICIES, named).find();
+  const object = await objectAt({ client: reader, namespace }, POLICIES, named).find();
   return object === undefined ? [] : [policyOf(object)];
 }
 

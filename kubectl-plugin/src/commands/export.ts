@@ -68,17 +68,17 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   if (promotion?.policyName !== undefined && names.length !== 1)
     throw new UsageError('--name requires exactly one proposal');
   const connection = await connect();
-  const { client } = connection;
+  const { reader } = connection;
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
   const [policies, proposals] = await Promise.all([
-    namespace === undefined ? listAllPolicies(client, terminal) : listOwnPolicies(client, namespace),
-    options.flag('proposals') ? listObjects(client, PROPOSALS, namespace) : [],
+    namespace === undefined ? listAllPolicies(reader, terminal) : listOwnPolicies(reader, namespace),
+    options.flag('proposals') ? listObjects(reader, PROPOSALS, namespace) : [],
   ]);
   // Without options, the workloads are read only for warnings, so an error from the API server must not fail the export.
   const podSpecOf =
     hasChoices || proposals.length === 0
       ? undefined
-      : await listPodSpecs(client, namespace).catch(ignoreApiError);
+      : await listPodSpecs(reader, namespace).catch(ignoreApiError);
   const existing = new Set(policies.map(objectKey));
   const all = [...policies];
   for (const proposal of proposals) {
@@ -104,7 +104,7 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
       `proposal ${quote(unproposed)} not found`,
       'to export an existing policy, leave out the options that apply only to proposals, such as --mode, --restrict and --deny-drift',
     );
-  if (namespace !== undefined) await addClusterPolicies(client, all, operands);
+  if (namespace !== undefined) await addClusterPolicies(reader, all, operands);
   const missing = names.find((name, index) => !all.some((each) => isSelected(each, name, operands[index])));
   if (missing !== undefined) {
     throw new PluginError(

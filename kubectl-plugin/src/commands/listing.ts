@@ -51,24 +51,24 @@ function createListCommand(resource: NamedResource, columns: Columns): RunComman
     const everywhere = options.flag('all-namespaces');
     if (everywhere && names.length > 0)
       throw new UsageError('names cannot be combined with --all-namespaces');
-    const { client, namespace } = await connect();
+    const { reader, namespace } = await connect();
     const scope = everywhere ? undefined : namespace;
     const selector = options.text('selector');
     const find = async (operand: string) =>
       resource === POLICIES
-        ? await findPolicy({ client, namespace }, operand)
-        : await getObject(client, resource, { namespace, name: proposalName(operand) });
+        ? await findPolicy({ reader, namespace }, operand)
+        : await getObject(reader, resource, { namespace, name: proposalName(operand) });
     const objects =
       names.length > 0
         ? await Promise.all(operands.map(find))
-        : await listObjects(client, resource, scope, selector);
+        : await listObjects(reader, resource, scope, selector);
     const place: readonly Column<Stored>[] = everywhere
       ? [{ title: 'NAMESPACE', cell: (object) => object.metadata.namespace ?? '' }]
       : [];
     if (format.kind === 'table') {
       printRows(terminal, format, {
         rows: objects,
-        columns: [...place, ...(await columns({ client, namespace: scope, objects, now: now() }))],
+        columns: [...place, ...(await columns({ client: reader, namespace: scope, objects, now: now() }))],
         headers: !options.flag('no-headers'),
         empty: everywhere ? 'No resources found' : `No resources found in namespace ${quote(namespace)}.`,
       });

@@ -37,8 +37,8 @@ export const promote = createWriteCommand(PROMOTING, async ({ terminal, connect 
     throw new UsageError('--name requires exactly one proposal');
   const wanted = operands.map(proposalName);
   const connection = await connect();
-  const { client, namespace } = connection;
-  const listed = wanted.length > 0 ? [] : await listObjects(client, PROPOSALS, namespace, selector);
+  const { reader, namespace } = connection;
+  const listed = wanted.length > 0 ? [] : await listObjects(reader, PROPOSALS, namespace, selector);
   const parts = [...wanted, ...listed.map(({ metadata }) => metadata.name)].map(
     (name) => async () => await planPromotion(connection, { ...promotion, name }),
   );

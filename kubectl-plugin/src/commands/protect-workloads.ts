@@ -74,7 +74,7 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
     restricts,
     ignoresGaps: options.flag('ignore-gaps'),
     spared: where.includes('-A')
-      ? ['kube-system', ...(await findExemptNamespaces(connection.client)).byAny]
+      ? ['kube-system', ...(await findExemptNamespaces(connection.reader)).byAny]
       : [],
   };
   const decide = (workload: WorkloadDetails) => findRequestedStep(workload, request);
@@ -139,7 +139,7 @@ function isDenying({ own }: WorkloadDetails): boolean {
  * under the rules that will be enforced. A workload is checked only if the command switches it to protect mode, or
  * makes its rules stricter while it is in protect mode.
  */
-async function previewStarts({ client }: Connection, { planned }: WorkloadPlan): Promise<readonly Note[]> {
+async function previewStarts({ reader }: Connection, { planned }: WorkloadPlan): Promise<readonly Note[]> {
   const checked: CheckedWorkload[] = [];
   for (const { workload, step } of planned) {
     const { row, own, pods, object } = workload;
@@ -153,7 +153,7 @@ async function previewStarts({ client }: Connection, { planned }: WorkloadPlan):
   // Leave workloads without pods out of the warning about restarts. `planWorkloads` already warns if a workload is
   // switched to protect mode before any pod has run under its policy.
   const running = checked.filter(({ pods }) => pods.length > 0);
-  return [...previewRestarts(running), ...(await previewFirstStarts(client, checked))];
+  return [...previewRestarts(running), ...(await previewFirstStarts(reader, checked))];
 }
 
 /**
@@ -183,7 +183,7 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
       policies: own === undefined || policies.includes(own) ? policies : [...policies, own],
     }));
     return await withoutFutileWaits(
-      connection.client,
+      connection.reader,
       await planTemporaryMonitor(connection, await withMissingCopies(connection, places), opening, scope),
     );
   }
@@ -208,11 +208,11 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
   );
   const findShortfall = async () =>
     await findRemainingDenials(
-      connection.client,
+      connection.reader,
       { kind: 'workloads', workloads: workloads.map(({ row }) => row) },
       (policy) => (switched.has(toPolicyKey(policy.metadata)) ? inMonitorMode(policy) : policy),
     );
-  return { ...(await withoutFutileWaits(connection.client, plan)), exitCode, next, findShortfall };
+  return { ...(await withoutFutileWaits(connection.reader, plan)), exitCode, next, findShortfall };
 });
 
 interface Selection {

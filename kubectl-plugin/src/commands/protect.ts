@@ -87,7 +87,7 @@ export const unprotectNamespaces: RunCommand = async (context, operands, options
       const places = await Promise.all(
         names.map(async (namespace) => ({
           namespace,
-          policies: await listPolicies(connection.client, namespace),
+          policies: await listPolicies(connection.reader, namespace),
         })),
       );
       const plan = await planTemporaryMonitor(
@@ -96,14 +96,14 @@ export const unprotectNamespaces: RunCommand = async (context, operands, options
         opening,
         ['namespace', ...names],
       );
-      return await withoutFutileWaits(connection.client, plan);
+      return await withoutFutileWaits(connection.reader, plan);
     })(context, operands, options);
   }
   const waits = relaxedModeOf(options) !== undefined;
   return await createWriteCommand({ ...PROTECTING, waits }, async ({ connect }) => {
     const connection = await connect();
     if (!waits) return await planNamespaceRelease(connection, names);
-    return await withoutFutileWaits(connection.client, await planNamespaceMonitoring(connection, names));
+    return await withoutFutileWaits(connection.reader, await planNamespaceMonitoring(connection, names));
   })(context, operands, options);
 };
 

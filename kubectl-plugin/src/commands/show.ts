@@ -34,16 +34,16 @@ const LABEL_WIDTH = 13;
 export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operand = ''], options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'name', 'jsonpath']);
   policyName(operand);
-  const { client, namespace } = await connect();
-  const object = await findPolicy({ client, namespace }, operand);
+  const { reader, namespace } = await connect();
+  const object = await findPolicy({ reader, namespace }, operand);
   if (format.kind === 'table') {
     const policy = policyOf(object);
-    const { outage } = await findInstallation(client);
+    const { outage } = await findInstallation(reader);
     const problem = policy.status && findEnforcementProblem({ node: undefined, outage }, [policy]);
     if (problem !== undefined)
       terminal.note(`warning: the status of this policy may be out of date: ${problem.note}`);
-    describePolicy(terminal, policy, await fetchPodCounts(client, namespace), now());
-    for (const note of remedyNotes(policy, await listNeighbours(client, policy))) terminal.note(note);
+    describePolicy(terminal, policy, await fetchPodCounts(reader, namespace), now());
+    for (const note of remedyNotes(policy, await listNeighbours(reader, policy))) terminal.note(note);
     withReadStatus(policy);
   } else printObjects(terminal, format, { objects: [object], single: true, type: typeName(POLICIES) });
 };

@@ -21,8 +21,9 @@ import { counted, inNamespace, shortList } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
 import { STATE_NAMES } from '../model/workload-row.ts';
-import { type PodAndState, assessPods, policyNamesOf } from '../model/pod-protection.ts';
-import { fetchProtectionFacts } from '../model/protection-facts.ts';
+import { type PodAndState, policyNamesOf } from '../model/pod-protection.ts';
+import { type Namespaces, readNamespaces, STATE_FACTS } from '../model/namespace-reader.ts';
+import { listStateWarnings } from '../views/workloads/reading-notes.ts';
 
 const POD_STATES = [
   'protected',
@@ -41,11 +42,16 @@ export const status: RunCommand = async (context, _operands, options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
   const connection = await context.connect();
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
-  const facts = await fetchProtectionFacts(connection, namespace, terminal.note);
-  const judged = assessPods(facts);
+  const facts = await readNamespaces(connection.reader, namespace, STATE_FACTS);
+  for (const line of listStateWarnings(facts)) terminal.note(line);
+  const judged = facts.all.flatMap((each) => each.statesOf(each.pods ?? []));
   if (options.flag('pods')) {
     const bound = judged.filter(({ isBound }) => isBound);
-    const pods = await markUncheckedContainers(connection.client, bound, facts.pods);
+    const pods = await markUncheckedContainers(
+      connection.reader,
+      bound,
+      facts.all.flatMap(({ pods: own = [] }) => own),
+    );
     printRows(terminal, format, {
       rows: pods,
       data: pods.map(plainPod),
@@ -55,14 +61,14 @@ export const status: RunCommand = async (context, _operands, options) => {
     });
     return EXIT_OK;
   }
-  const summary = await summarize(connection.client, namespace, facts, judged);
+  const summary = await summarize(connection.reader, namespace, facts, judged);
   if (isDataFormat(format)) printData(terminal, format, summary);
   else {
     for (const line of describeSummary(summary)) printLine(terminal, line);
     const next = nextStep(summary, toNamespaceWords(namespace));
     if (next !== undefined) terminal.note(next);
   }
-  return facts.unreadable > 0 ? EXIT_ERROR : EXIT_OK;
+  return facts.unreadable.length > 0 ? EXIT_ERROR : EXIT_OK;
 };
 
 /**
@@ -104,7 +110,7 @@ type Summary = Awaited<ReturnType<typeof summarize>>;
 async function summarize(
   client: ApiClient,
   namespace: string | undefined,
-  { policies, unreadable, outage }: Awaited<ReturnType<typeof fetchProtectionFacts>>,
+  facts: Namespaces,
   pods: readonly PodAndState[],
 ) {
   const [version, proposals, components, nodes] = await Promise.all([
@@ -115,7 +121,9 @@ async function summarize(
   ]);
   const { agent: agents, controller: controllers } = components ?? {};
   const ready = nodesWithServingAgent(agents ?? [], await fetchStandbyMetrics(client, agents ?? []));
-  const all = [...policies.values()];
+  const all = facts.all.flatMap(({ policies }) => policies);
+  const unreadable = facts.unreadable.length;
+  const outage = facts.agents?.outage;
   const sum = (count: (policy: WorkloadPolicy) => number | undefined) =>
     all.reduce((total, policy) => total + (count(policy) ?? 0), 0);
   const rollouts = all.map((policy) => (outage === undefined ? rolloutOf(policy) : 'notConfirmed'));

@@ -50,10 +50,10 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   if (watching && format.kind !== 'table') throw new UsageError('--watch supports only table output');
   const connection = await context.connect();
   const namespace = everywhere ? undefined : connection.namespace;
-  const [objects, neighbours, { outage }] = await Promise.all([
+  const [neighbours, objects, { outage }] = await Promise.all([
+    policy === undefined ? [] : listObjects(connection.reader, POLICIES, namespace).catch(ignoreForbidden),
     listNamedPolicies(connection, namespace, named),
-    policy === undefined ? [] : listObjects(connection.client, POLICIES, namespace).catch(ignoreForbidden),
-    findAgents(connection.client),
+    findAgents(connection.reader),
   ]);
   const isOfCluster = policy !== undefined && objects.some((each) => each.metadata.name !== policy);
   const wanted: Wanted = {
@@ -101,7 +101,7 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
     const policies = [...parsePolicies([...objects, ...(neighbours ?? [])]).values()];
     const listing = { policies, rows, others, isOfWorkload: options.text('workload') !== undefined };
     const countLines = isWide ? undefined : createLineCounter(terminal);
-    for (const line of await describeNextSteps(connection.client, listing, countLines))
+    for (const line of await describeNextSteps(connection.reader, listing, countLines))
       terminal.note(escapeLine(line));
   }
   if (watching) await watchViolations(context, connection, { ...wanted, printed: rows }, options);
@@ -151,13 +151,13 @@ function describeNone({ namespace, acknowledged }: Wanted): string {
  * @param namespace undefined means all namespaces, in which case the operand must name a cluster policy
  */
 async function listNamedPolicies(
-  { client }: Connection,
+  { reader }: Connection,
   namespace: string | undefined,
   operand: string | undefined,
 ): Promise<readonly KubeObject[]> {
-  if (operand === undefined) return await listObjects(client, POLICIES, namespace);
-  if (namespace !== undefined) return await findPolicies({ client, namespace }, operand);
-  const managed = await listPolicyCopies(client, policyName(operand), undefined);
+  if (operand === undefined) return await listObjects(reader, POLICIES, namespace);
+  if (namespace !== undefined) return await findPolicies({ reader, namespace }, operand);
+  const managed = await listPolicyCopies(reader, policyName(operand), undefined);
   if (managed.length > 0) return managed;
   throw new UsageError('--policy cannot be combined with --all-namespaces, unless it names a cluster policy');
 }

@@ -30,7 +30,7 @@ import { fitWorkloadTable } from '../views/workloads/workload-table.ts';
 import { listAbsentSteps, listWorkloadSteps } from '../plans/steps/listed-steps.ts';
 import { withSteps } from '../plans/protect/readiness-steps.ts';
 import { fetchClusterPolicies, listReadiness } from '../forecast/listed-readiness.ts';
-import { HIDDEN_EVENTS_WARNING } from '../model/protection-facts.ts';
+import { HIDDEN_EVENTS_WARNING } from '../views/workloads/reading-notes.ts';
 import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/workloads/unlistable-workloads.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 import { EVERYTHING, readNamespaces } from '../model/namespace-reader.ts';

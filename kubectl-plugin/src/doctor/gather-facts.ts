@@ -77,12 +77,12 @@ const WEBHOOK_TIMEOUT_MS = 40_000;
  * Fetches everything that `doctor` examines. If the API server refuses a request, the error is recorded in place of
  * that value. Connection and authentication errors are thrown.
  */
-export async function gatherFacts({ client }: Connection): Promise<ClusterFacts> {
+export async function gatherFacts({ client, reader }: Connection): Promise<ClusterFacts> {
   const list = async <T extends KubeObject = Stored>(resource: TypedResource<T>, selector?: string) =>
-    await known(listObjects(client, resource, undefined, selector));
+    await known(listObjects(reader, resource, undefined, selector));
   const [components, crds, mutating, validating, admissionPolicies, admissionBindings, nodes, secrets] =
     await Promise.all([
-      known(findComponents(client)),
+      known(findComponents(reader)),
       list(CRDS),
       list(MUTATING_WEBHOOKS, PRODUCT_SELECTOR),
       list({ ...ADMISSION, plural: 'validatingwebhookconfigurations' }, PRODUCT_SELECTOR),
@@ -93,17 +93,17 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     ]);
   const agents = mapKnown(components, ({ agent }) => agent);
   const [clusterPolicies, policyObjects, proposals, workloads, containerEvents] = await Promise.all([
-    known(listObjects(client, CLUSTER_WORKLOAD_POLICIES, undefined).catch(ignoreMissingKind)),
-    known(listObjects(client, POLICIES, undefined).catch(ignoreMissingKind)),
-    known(listObjects(client, PROPOSALS, undefined).catch(ignoreMissingKind)),
-    known(listWorkloads(client)),
-    findContainerEvents(client, undefined),
+    known(listObjects(reader, CLUSTER_WORKLOAD_POLICIES, undefined).catch(ignoreMissingKind)),
+    known(listObjects(reader, POLICIES, undefined).catch(ignoreMissingKind)),
+    known(listObjects(reader, PROPOSALS, undefined).catch(ignoreMissingKind)),
+    known(listWorkloads(reader)),
+    findContainerEvents(reader, undefined),
   ]);
   const controllers = mapKnown(components, ({ controller }) => controller);
   const [pendingPods, csiNodes, creationFailures, privilegedNamespaces, webhookFailure] = await Promise.all([
-    known(listPendingPods(client)),
+    known(listPendingPods(reader)),
     list(CSI_NODES),
-    known(listCreationFailures(client)),
+    known(listCreationFailures(reader)),
     list(NAMESPACES, PRIVILEGED_LABEL),
     known(tryWebhook(client, itemsOf(controllers))),
   ]);
@@ -111,14 +111,14 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
   const unreadablePolicies = new Map<string, string>();
   for (const [key, { unreadable }] of policies) if (unreadable) unreadablePolicies.set(key, unreadable.cause);
   const podObjects = await list(PODS, boundPodSelector(policies.values()));
-  const agentMetrics = await metricsOf(client, itemsOf(agents));
-  const reportedPods = await known(listReportedPods(client, itemsOf(agents), agentMetrics));
+  const agentMetrics = await metricsOf(reader, itemsOf(agents));
+  const reportedPods = await known(listReportedPods(reader, itemsOf(agents), agentMetrics));
   const { agentNodes, productNamespaces } = toAgentFacts(
     components.ok ? components.value : undefined,
     agentMetrics,
   );
-  const unlabelledPods = await known(listUnlabelledPods(client, [...policies.values()]));
-  const podOwners = await known(readPodOwners(client, [...itemsOf(podObjects), ...itemsOf(unlabelledPods)]));
+  const unlabelledPods = await known(listUnlabelledPods(reader, [...policies.values()]));
+  const podOwners = await known(readPodOwners(reader, [...itemsOf(podObjects), ...itemsOf(unlabelledPods)]));
   const owners = podOwners.ok ? podOwners.value : undefined;
   const judged = mapKnown(podObjects, (pods) =>
     podProtections({ pods, owners, policies, agentNodes, productNamespaces, containerEvents }),
@@ -137,7 +137,7 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     agents,
     controllers,
     pendingPods,
-    terminatingPods: itemsOf(await known(listTerminatingPods(client, itemsOf(agents), itemsOf(nodes)))),
+    terminatingPods: itemsOf(await known(listTerminatingPods(reader, itemsOf(agents), itemsOf(nodes)))),
     nodes,
     csiNodes,
     creationFailures,
@@ -145,7 +145,7 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     webhookFailure,
     agentMetrics,
     reportedPods: reportedPods.ok ? reportedPods.value : undefined,
-    monitoring: await known(readMonitoring(client, itemsOf(crds))),
+    monitoring: await known(readMonitoring(reader, itemsOf(crds))),
     secrets,
     policies: mapKnown(policyObjects, () => [...policies.values()].filter(isReadable)),
     unreadablePolicies,
@@ -160,14 +160,14 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     ),
     unlabelledPods,
     newPodDenials: await known(
-      fetchNewPodDenials(client, [...policies.values()], itemsOf(unlabelledPods), owners),
+      fetchNewPodDenials(reader, [...policies.values()], itemsOf(unlabelledPods), owners),
     ),
     workloads,
     labelledRevisions: itemsOf(
-      await known(listLabelledRevisions(client, [...policies.values()], itemsOf(workloads))),
+      await known(listLabelledRevisions(reader, [...policies.values()], itemsOf(workloads))),
     ),
-    leftoverWaiting: await known(fetchLeftoverExceptions(client, itemsOf(clusterPolicies))),
-    waiting: await known(fetchStillMonitored(client, [...policies.values()])),
+    leftoverWaiting: await known(fetchLeftoverExceptions(reader, itemsOf(clusterPolicies))),
+    waiting: await known(fetchStillMonitored(reader, [...policies.values()])),
   });
 }
 
@@ -211,8 +211,8 @@ async function readMonitoring(client: ApiClient, crds: readonly CustomResource[]
 }
 
 async function listPendingPods(client: ApiClient): Promise<readonly Pod[]> {
-  const query = { labelSelector: PRODUCT_SELECTOR, fieldSelector: 'status.phase=Pending' };
-  return (await listAllPages(client, { path: collectionPath(PODS), query })).objects;
+  const pods = await listObjects(client, PODS, undefined, PRODUCT_SELECTOR);
+  return pods.filter(({ status }) => status?.phase === 'Pending');
 }
 
 async function listCreationFailures(client: ApiClient): Promise<readonly Event[]> {

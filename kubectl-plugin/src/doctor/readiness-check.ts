@@ -18,7 +18,6 @@ import {
 } from '../forecast/listed-readiness.ts';
 import { isParsed, orError } from '../model/protection-facts.ts';
 import { type ClusterFacts, describeUnreadable, type Finding, itemsOf } from './facts.ts';
-import { ClusterReader } from '../cluster/cluster-reader.ts';
 import { EVERYTHING, readNamespaces } from '../model/namespace-reader.ts';
 
 const LISTING = plugin`workloads -A -o wide`;
@@ -33,7 +32,7 @@ export async function fetchStillMonitored(
 ): Promise<NamedReadiness[]> {
   if (!policies.some(hasUntilReady)) return [];
   const [{ all: namespaces }, clusterPolicies] = await Promise.all([
-    readNamespaces(new ClusterReader(client), undefined, EVERYTHING),
+    readNamespaces(client, undefined, EVERYTHING),
     fetchClusterPolicies(client),
   ]);
   return namespaces

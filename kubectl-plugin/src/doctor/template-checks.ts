@@ -26,7 +26,6 @@ import {
   type KnownWorkload,
   type NewPodDenial,
 } from './facts.ts';
-import { ClusterReader } from '../cluster/cluster-reader.ts';
 import { EVERYTHING, readNamespace } from '../model/namespace-reader.ts';
 
 /**
@@ -153,7 +152,7 @@ export async function fetchNewPodDenials(
   const incomplete = policies.filter((policy) => unlabelled.has(findAutoBound(policy)?.subject ?? ''));
   const denials = new Map<string, NewPodDenial>();
   for (const namespace of new Set(incomplete.map(({ metadata }) => metadata.namespace))) {
-    const facts = await readNamespace(new ClusterReader(client), namespace, EVERYTHING);
+    const facts = await readNamespace(client, namespace, EVERYTHING);
     const workloads = describeWorkloads(facts);
     const risks = new StepRisks(facts, workloads, []);
     for (const workload of workloads.filter(({ intended }) => intended?.spec.binding.autoBind === true)) {

@@ -3,13 +3,14 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { RunCommand } from '../cluster/command-context.ts';
 import { ignoreForbidden, listObjects, statusErrorOf } from '../cluster/objects.ts';
 import { CRON_JOBS } from '../cluster/workloads.ts';
+import { listStateWarnings } from '../views/workloads/reading-notes.ts';
 import { inNamespace } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { type PodAndState, podProtections, policyNamesOf } from '../model/pod-protection.ts';
-import { fetchProtectionFacts } from '../model/protection-facts.ts';
+import { type PodAndState, policyNamesOf } from '../model/pod-protection.ts';
 import { toWorkloadObject } from '../model/workload-pods.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import { STATE_FACTS, readNamespaces } from '../model/namespace-reader.ts';
 
 /** One line in the output of `policy show protection`. A workload with several policies has one line for each. */
 interface WorkloadRow {
@@ -35,13 +36,19 @@ export const showProtection: RunCommand = async ({ terminal, connect }, _operand
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
   const connection = await connect();
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
-  const facts = await fetchProtectionFacts(connection, namespace, terminal.note);
+  const facts = await readNamespaces(connection.reader, namespace, STATE_FACTS);
+  for (const line of listStateWarnings(facts)) terminal.note(line);
   const rows = new Map<string, WorkloadRow>();
   // A CronJob has no pod between its runs, so use its pod template to list it anyway.
-  const cronJobs = (await listObjects(connection.client, CRON_JOBS, namespace).catch(ignoreForbidden)) ?? [];
+  const cronJobs = (await listObjects(connection.reader, CRON_JOBS, namespace).catch(ignoreForbidden)) ?? [];
   const templates = cronJobs.map((each) => toWorkloadObject(each, CRON_JOBS).template);
-  const scheduled = podProtections({ ...facts, pods: templates });
-  for (const row of [...podProtections(facts), ...scheduled].flatMap(rowsOf)) {
+  const states = [
+    ...facts.all.flatMap((each) => each.statesOf(each.pods ?? [])),
+    ...Array.from(Map.groupBy(templates, ({ metadata }) => metadata.namespace ?? '')).flatMap(([name, own]) =>
+      facts.of(name).statesOf(own),
+    ),
+  ];
+  for (const row of states.filter(({ isBound }) => isBound).flatMap(rowsOf)) {
     // The name alone is not a unique key: during a rollout a workload can have pods of two policies, and workloads of
     // different kinds can share a name.
     const key = JSON.stringify([row.workload, row.kind, row.policy, row.mode]);

@@ -15,7 +15,6 @@ import { imagesOf, toPodContainers } from '@runtime-enforcer/api/status/workload
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 import type { Namespace } from './namespace.ts';
-import { ClusterReader } from '../cluster/cluster-reader.ts';
 import { readNamespaces } from './namespace-reader.ts';
 
 /**
@@ -73,7 +72,7 @@ export async function fetchCheckedContainers(
   namespace: string | undefined,
 ): Promise<CheckedContainers | undefined> {
   const needs = { pods: 'optional', policies: 'optional', agents: 'installed' } as const;
-  const { all, forbidden } = await readNamespaces(new ClusterReader(client), namespace, needs);
+  const { all, forbidden } = await readNamespaces(client, namespace, needs);
   return forbidden.length > 0 ? undefined : listCheckedContainers(all);
 }
 

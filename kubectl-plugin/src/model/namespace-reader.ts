@@ -1,9 +1,10 @@
 // Fetches the objects from which namespace.ts builds its model.
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { oncePerObject } from '../base/memoize.ts';
-import type { ClusterReader } from '../cluster/cluster-reader.ts';
 import {
   ignoreForbidden,
+  listObjects,
   PODS,
   POLICIES,
   policyOrOutlineOf,
@@ -16,6 +17,7 @@ import { WORKLOADS } from '../cluster/workloads.ts';
 import { Namespace } from './namespace.ts';
 import { errorsOf, findAgents, findContainerEvents, findInstallation, orError } from './protection-facts.ts';
 import { hasUnlistedOwner, toWorkloadObject, workloadSelector } from './workload-pods.ts';
+import type { AgentFacts } from './pod-protection.ts';
 
 /** If the user may not list a resource, `required` throws the ApiError, and `optional` notes it in `forbidden`. */
 type Need = 'required' | 'optional';
@@ -36,6 +38,13 @@ export interface Needs {
 }
 
 export const PODS_AND_OBJECTS: Needs = { pods: 'optional', objects: 'optional' };
+/** What the states of existing pods follow from. */
+export const STATE_FACTS: Needs = {
+  pods: 'required',
+  policies: 'required',
+  events: 'optional',
+  agents: 'serving',
+};
 export const EVERYTHING: Needs = {
   ...PODS_AND_OBJECTS,
   policies: 'required',
@@ -51,6 +60,8 @@ export interface Namespaces {
   readonly of: (name: string) => Namespace;
   /** The resources that the user may not list, except Events. */
   readonly forbidden: readonly string[];
+  readonly areEventsHidden: boolean;
+  readonly agents: AgentFacts | undefined;
   /** The errors of the policies that cannot be parsed, followed by those of the proposals. */
   readonly unreadable: readonly Error[];
 }
@@ -59,20 +70,20 @@ export interface Namespaces {
 const parsePolicy = oncePerObject(orError(policyOrOutlineOf));
 const parseProposal = oncePerObject(orError(proposalOf));
 
-export async function readNamespace(reader: ClusterReader, name: string, needs: Needs): Promise<Namespace> {
-  return (await readNamespaces(reader, name, needs)).of(name);
+export async function readNamespace(client: ApiClient, name: string, needs: Needs): Promise<Namespace> {
+  return (await readNamespaces(client, name, needs)).of(name);
 }
 
 /** Reads the namespace `scope`, or all namespaces if it is undefined. */
 export async function readNamespaces(
-  reader: ClusterReader,
+  client: ApiClient,
   scope: string | undefined,
   needs: Needs,
 ): Promise<Namespaces> {
   const refused = new Set<TypedResource<KubeObject>>();
   async function list<T extends KubeObject>(resource: TypedResource<T>, need?: Need, selector?: string) {
     if (need === undefined) return undefined;
-    const request = reader.list(resource, scope, selector);
+    const request = listObjects(client, resource, scope, selector);
     const objects = await (need === 'required' ? request : request.catch(ignoreForbidden));
     if (objects === undefined) refused.add(resource);
     return objects;
@@ -85,7 +96,7 @@ export async function readNamespaces(
   ) {
     return ((await list(resource, need)) ?? []).map((object) => ({ object, parsed: parse(object) }));
   }
-  // The pods are requested before the agents, so that the reader can take the agents' pods from a list of all pods.
+  // The pods are requested before the agents, so that a ClusterReader can take the agents' pods from a list of all pods.
   const [policies, proposals, pods, objects, agents, events] = await Promise.all([
     listParsed(POLICIES, needs.policies, parsePolicy),
     listParsed(PROPOSALS, needs.proposals, parseProposal),
@@ -96,10 +107,10 @@ export async function readNamespaces(
         return (listed ?? []).map((object) => toWorkloadObject(object, resource));
       }),
     ),
-    needs.agents && (needs.agents === 'serving' ? findAgents(reader) : findInstallation(reader)),
-    needs.events && findContainerEvents(reader, scope),
+    needs.agents && (needs.agents === 'serving' ? findAgents(client) : findInstallation(client)),
+    needs.events && findContainerEvents(client, scope),
   ]);
-  const owners = await readPodOwners(reader, (needs.objects ? pods?.filter(hasUnlistedOwner) : pods) ?? []);
+  const owners = await readPodOwners(client, (needs.objects ? pods?.filter(hasUnlistedOwner) : pods) ?? []);
 
   const forbidden = [PODS, ...WORKLOADS, PROPOSALS, POLICIES]
     .filter((resource) => refused.has(resource))
@@ -129,6 +140,8 @@ export async function readNamespaces(
     all: [...byName.values()],
     of: (name) => byName.getOrInsertComputed(name, create),
     forbidden,
+    areEventsHidden: needs.events !== undefined && events === undefined,
+    agents,
     unreadable: errorsOf([...policies, ...proposals].map(({ parsed }) => parsed)),
   };
 }

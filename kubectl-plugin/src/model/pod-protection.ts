@@ -76,7 +76,7 @@ export interface AgentFacts {
   readonly productNamespaces?: ReadonlySet<string> | undefined;
 }
 
-export interface ProtectionFacts extends AgentFacts {
+interface ProtectionFacts extends AgentFacts {
   readonly pods: readonly Pod[];
   readonly owners?: PodOwners | undefined;
   /** The policies, keyed by `namespace/name`. */

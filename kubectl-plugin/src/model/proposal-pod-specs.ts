@@ -1,6 +1,5 @@
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { ClusterReader } from '../cluster/cluster-reader.ts';
 import { readNamespaces } from './namespace-reader.ts';
 import { refOfProposal } from './namespace.ts';
 
@@ -12,6 +11,6 @@ export type PodSpecOf = (proposal: WorkloadPolicyProposal) => unknown;
  * proposals can then look up their pod specs without a request for each proposal.
  */
 export async function listPodSpecs(client: ApiClient, namespace: string | undefined): Promise<PodSpecOf> {
-  const { of } = await readNamespaces(new ClusterReader(client), namespace, { objects: 'optional' });
+  const { of } = await readNamespaces(client, namespace, { objects: 'optional' });
   return (proposal) => of(proposal.metadata.namespace).workload(refOfProposal(proposal)).template?.spec;
 }

@@ -13,14 +13,8 @@ import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { reportError } from '../base/error-text.ts';
 import type { Event, Pod } from '../base/kube-types.ts';
-import {
-  type AgentFacts,
-  countPodsByPolicy,
-  podProtections,
-  type ProtectionFacts,
-} from './pod-protection.ts';
+import { type AgentFacts, countPodsByPolicy, podProtections } from './pod-protection.ts';
 import type { AgentMetrics } from '../cluster/agent-metrics.ts';
 import { agentStandings, fetchStandbyMetrics } from '../cluster/agent-standings.ts';
 import { type Components, findComponents, isReady, isTerminating, nodeOf } from '../cluster/components.ts';
@@ -34,35 +28,6 @@ import {
   specErrorOf,
   statusErrorOf,
 } from '../cluster/objects.ts';
-import { readPodOwners } from '../cluster/pod-owners.ts';
-
-export const HIDDEN_EVENTS_WARNING =
-  'warning: you may not list Events, so a pod that the agent cannot enforce may be shown as protected or monitored. To verify the states, ask for permission to list Events';
-
-/**
- * Reads the pods, policies, agents and Events from which the states of pods follow. `note` receives a message if the
- * statuses may be out of date or Events cannot be listed. It also receives one for each policy or status that can be
- * parsed only in part; `unreadable` counts those.
- */
-export async function fetchProtectionFacts(
-  { client }: Connection,
-  namespace: string | undefined,
-  note: (line: string) => void,
-): Promise<ProtectionFacts & { readonly unreadable: number }> {
-  const [objects, pods, agents, containerEvents] = await Promise.all([
-    listObjects(client, POLICIES, namespace),
-    listObjects(client, PODS, namespace),
-    findAgents(client),
-    findContainerEvents(client, namespace),
-  ]);
-  const policies = parsePolicies(objects);
-  const unreadable = errorsOf([...policies.values()]);
-  if (agents.outage !== undefined) note(`warning: ${agents.outage}`);
-  if (containerEvents === undefined) note(HIDDEN_EVENTS_WARNING);
-  for (const error of unreadable) note(reportError(error).text);
-  const owners = await readPodOwners(client, pods);
-  return { pods, owners, policies, ...agents, containerEvents, unreadable: unreadable.length };
-}
 
 /** Counts the pods that use each policy. Returns undefined if the user may not list pods or policies. */
 export async function fetchPodCounts(

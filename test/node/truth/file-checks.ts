@@ -12,7 +12,6 @@ import { policyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import { type Attempt, CONTAINER, INIT_VOLUME, SHELL, VOLUMES } from './node-protocol.ts';
 import { resultKey } from './record-ledger.ts';
 import { CLUSTER_POLICIES, type Finding, policiesPath, type Scene } from './scene.ts';
-import { ClusterReader } from '../../../kubectl-plugin/src/cluster/cluster-reader.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../../kubectl-plugin/src/model/namespace-reader.ts';
 
 /** A pod, with the name under which `workloads` lists it. */
@@ -72,7 +71,7 @@ export async function checkFileTools(scene: Scene): Promise<readonly Finding[]> 
 }
 
 async function listPods({ cluster, namespace }: Scene): Promise<readonly ListedPod[]> {
-  const listed = await readNamespace(new ClusterReader(cluster.client), namespace, PODS_AND_OBJECTS);
+  const listed = await readNamespace(cluster.client, namespace, PODS_AND_OBJECTS);
   return listed.activeWorkloads.flatMap(({ ref: { kind, name }, pods }) => {
     return pods.map((pod) => ({
       name: pod.metadata.name,

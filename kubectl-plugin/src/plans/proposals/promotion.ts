@@ -39,6 +39,7 @@ import {
   listObjects,
   notFound,
   objectAt,
+  type ObjectRef,
   POLICIES,
   policyOf,
   proposalOf,
@@ -90,7 +91,10 @@ export async function planPromotion(
 ): Promise<Plan & { readonly findings?: LearningFindings }> {
   const { name } = promotion;
   const { title, namespace, find, update } = objectAt(connection, PROPOSALS, name);
-  const [current, made] = await Promise.all([find(), findPromotedPolicy(connection, name)]);
+  const [current, made] = await Promise.all([
+    find(),
+    findPromotedPolicy(connection.reader, { namespace, name }),
+  ]);
   if (made !== undefined) {
     // A policy that was exported from another cluster has the label too, but not what this cluster has learned.
     if (current !== undefined && !coversProposal(made, current)) {
@@ -315,7 +319,7 @@ function awaitPromotion(connection: Connection, promotion: Promotion, before: st
   const { name, namespace, find } = objectAt(connection, PROPOSALS, promotion.name);
   return {
     async check({ isLast, waitedMs }) {
-      const policy = await findPromotedPolicy(connection, name);
+      const policy = await findPromotedPolicy(connection.client, { namespace, name });
       if (policy !== undefined) {
         verify(policyOf(policy), promotion);
         return { done: [`${named('WorkloadPolicy', policyOf(policy).metadata)} has been created.`] };
@@ -344,7 +348,7 @@ function failureOf(proposal: KubeObject | undefined): string | undefined {
 /**
  * Finds the policy that was promoted from this proposal, by its label. A policy that only has the same name is ignored.
  */
-async function findPromotedPolicy({ client, namespace }: Connection, proposal: string) {
+async function findPromotedPolicy(client: Connection['client'], { namespace, name: proposal }: ObjectRef) {
   const name = shortName(proposal);
   let policy = await objectAt({ client, namespace }, POLICIES, name).find();
   if (policy === undefined || labelsOf(policy).get(PROMOTED_FROM_LABEL) !== name) {

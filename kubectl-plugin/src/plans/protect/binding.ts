@@ -75,7 +75,7 @@ export async function planBinding(
   const pods = await listOwnPods(connection, resource, object);
   const stall = waitsForReadyPods(object, resource) ? warnOfUnreadyPods(name, pods, policy) : undefined;
   const workload = { kind: resource.kind, name: object.metadata.name };
-  const listed = await listPolicies(client, namespace).catch(ignoreForbidden);
+  const listed = await listPolicies(connection.reader, namespace).catch(ignoreForbidden);
   const binder = policy === undefined ? listed?.find((each) => isAutoBound(each, workload)) : undefined;
   const autoBindWarnings = binder === undefined ? [] : [describeAutoBinding(binder)];
   if (before === policy) {

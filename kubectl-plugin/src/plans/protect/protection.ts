@@ -34,6 +34,7 @@ import {
   CLUSTER_POLICIES,
   clusterPolicyOf,
   clusterPolicyOrOutlineOf,
+  listObjects,
   objectAt,
   withSpec,
 } from '../../cluster/objects.ts';
@@ -127,8 +128,8 @@ async function readDraft(
   const { reader } = connection;
   const [{ of: stateOf }, objects, namespaceObjects, exempt, learnsTexts] = await Promise.all([
     readNamespaces(reader, undefined, EVERYTHING),
-    reader.list(CLUSTER_POLICIES, undefined),
-    reader.list(NAMESPACES, undefined),
+    listObjects(reader, CLUSTER_POLICIES, undefined),
+    listObjects(reader, NAMESPACES, undefined),
     findExemptNamespaces(reader).then(({ byAll }) => byAll),
     hasAgentArgument(reader, '--learn-commands'),
   ]);

@@ -15,7 +15,6 @@ import type { Warning } from '../../base/terminal.ts';
 import { listObjects } from '../../cluster/objects.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { listPoliciesAfter, type PreviewTarget } from './protection-preview.ts';
-import { ClusterReader } from '../../cluster/cluster-reader.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
 
 const RUNTIME_CLASSES = { group: 'node.k8s.io', version: 'v1', plural: 'runtimeclasses' };
@@ -64,15 +63,14 @@ export async function previewRefusals(
 
 /** Runs {@link previewRefusals} for a single policy, given as it will be after the change. */
 export async function previewRefusalsOf(client: ApiClient, policy: WorkloadPolicy): Promise<Warning[]> {
-  const reader = new ClusterReader(client);
   const needs = {
     ...PODS_AND_OBJECTS,
     policies: 'optional',
     events: 'optional',
     agents: 'installed',
   } as const;
-  const namespace = await readNamespace(reader, policy.metadata.namespace, needs);
-  return await previewRefusals(reader, [{ namespace, policy }]);
+  const namespace = await readNamespace(client, policy.metadata.namespace, needs);
+  return await previewRefusals(client, [{ namespace, policy }]);
 }
 
 /** Returns a function that says why no agent can check a pod or a pod template, if that is known. */

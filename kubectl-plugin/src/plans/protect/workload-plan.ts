@@ -15,6 +15,7 @@ import {
   type Change,
   findObject,
   ignoreForbidden,
+  listObjects,
   objectAt,
   POLICIES,
   policyOf,
@@ -98,7 +99,7 @@ export async function listCandidates(
 ): Promise<readonly Candidate[]> {
   const readObjects = async () =>
     namespace === undefined
-      ? await reader.list(NAMESPACES, undefined)
+      ? await listObjects(reader, NAMESPACES, undefined)
       : [await findObject(reader, { ...NAMESPACES, singular: 'namespace' }, { name: namespace })];
   const [{ all: namespaces, forbidden, unreadable }, objects = []] = await Promise.all([
     readNamespaces(reader, namespace, EVERYTHING),

@@ -18,7 +18,6 @@ import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { findStartMs } from '../../forecast/workload-history.ts';
 import { workloadOfViolation } from '../../model/workload-rows.ts';
-import { ClusterReader } from '../../cluster/cluster-reader.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
 
 const INSIST = 'To switch to protect mode anyway, run the command with --yes.';
@@ -60,7 +59,7 @@ export async function findEntrypointHarm(
   );
   if (records.length === 0 && unseen.length === 0) return undefined;
 
-  const listed = await readNamespace(new ClusterReader(client), namespace, PODS_AND_OBJECTS);
+  const listed = await readNamespace(client, namespace, PODS_AND_OBJECTS);
   const denied = records.filter((record) => {
     const workload = listed.workloadOfRecord(record);
     if (!workload.isActive) return listed.forbidden.length > 0;

@@ -110,7 +110,7 @@ export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] 
     const resolutions: Resolution[] = [];
     for (const { object, records } of active) {
       const ofImage = records.filter((each) => image === undefined || isOfImage(image, each.image ?? ''));
-      resolutions.push(await resolveViolations(context.connection.client, policyOf(object), ofImage, choice));
+      resolutions.push(await resolveViolations(context.connection.reader, policyOf(object), ofImage, choice));
     }
     const unresolved = resolutions.flatMap((each) => each.unresolved);
     const missed =
@@ -378,7 +378,7 @@ async function listReachedPolicies({
 }: RequestContext): Promise<readonly KubeObject[]> {
   const manager = managerOf(policy);
   if (!isEverywhere || manager === undefined) return [object];
-  const copies = await listPolicyCopies(connection.client, manager, undefined);
+  const copies = await listPolicyCopies(connection.reader, manager, undefined);
   if (copies.length === 0) return [object];
   return copies.filter((each) => isOnTrial(each) === isTrial(policy));
 }

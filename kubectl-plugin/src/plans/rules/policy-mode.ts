@@ -68,13 +68,13 @@ export async function planMode(
   return { notes, harm, steps: [{ write, ...reportMode(title, mode) }, wait] };
 }
 
-async function findHarm({ client }: Connection, before: WorkloadPolicy, after: WorkloadPolicy) {
-  return before.unreadable ? undefined : await findEntrypointHarm(client, before, after.spec);
+async function findHarm({ reader }: Connection, before: WorkloadPolicy, after: WorkloadPolicy) {
+  return before.unreadable ? undefined : await findEntrypointHarm(reader, before, after.spec);
 }
 
-async function previewProtection({ client }: Connection, before: WorkloadPolicy, after: WorkloadPolicy) {
+async function previewProtection({ reader }: Connection, before: WorkloadPolicy, after: WorkloadPolicy) {
   if (before.unreadable) return [{ warning: describeUnknownDenials(before.unreadable.cause) }];
-  return [...(await previewRefusalsOf(client, after)), ...previewDenials([[before, after.spec]])];
+  return [...(await previewRefusalsOf(reader, after)), ...previewDenials([[before, after.spec]])];
 }
 
 /**
@@ -98,7 +98,7 @@ export async function planScopeMode(
   const edited = change(source.object);
   const after = toChangedPolicy(source, edited ?? source.object, 'namespace');
   const findShortfall = async () =>
-    mode === 'protect' ? await findRemainingMonitor(connection.client, source, after, scope) : undefined;
+    mode === 'protect' ? await findRemainingMonitor(connection.reader, source, after, scope) : undefined;
   if (edited === undefined) {
     const state = mode === 'monitor' ? 'exists' : 'does not exist';
     return { steps: [saying(`Nothing to change: ${subject} ${state}.`), wait], findShortfall };

@@ -178,7 +178,7 @@ export async function planRuleUpdate(
       findShortfall,
     };
 
-  notes.push(...(await describeCoverage(connection.client, source.holder, edit.granted)));
+  notes.push(...(await describeCoverage(connection.reader, source.holder, edit.granted)));
   notes.push(...(await warnOfRecords(connection, source, edited, reach)));
   const how = source.part === 'trial' ? ', by an exception in its trial' : ', by an exception';
   const what = `executables for ${handle.title}${handle === target ? '' : how}`;
@@ -279,13 +279,13 @@ function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: R
  * evidence of an attack.
  */
 async function warnOfRecords(
-  { client }: Connection,
+  { reader }: Connection,
   source: RuleSource,
   edited: KubeObject,
   reach: 'namespace' | 'all',
 ): Promise<Note[]> {
   const { name } = source.handle;
-  const managed = reach === 'all' ? await listCopies(client, name) : undefined;
+  const managed = reach === 'all' ? await listCopies(reader, name) : undefined;
   const { spec } = toChangedPolicy(source, edited, 'namespace').policy;
   const lost = managed
     ? findLostCopies(managed, name, () => clusterPolicyOf(edited))

@@ -92,7 +92,10 @@ export interface NamedException {
 }
 
 /** Returns a plan to remove one exception entirely. Throws a PluginError if the policy no longer has that exception. */
-export async function planExceptionRemoval({ client }: Connection, named: NamedException): Promise<Plan> {
+export async function planExceptionRemoval(
+  { client, reader }: Connection,
+  named: NamedException,
+): Promise<Plan> {
   const { namespace, name, key } = named;
   const target = objectAt(
     { client, namespace: namespace ?? '' },
@@ -116,7 +119,7 @@ export async function planExceptionRemoval({ client }: Connection, named: NamedE
   const harmless = `Nothing will be denied in ${describeScope(exception)}`;
   let effect = describeWithdrawal(exception, after, clusterNowMs());
   if (part === 'trial') effect = `${harmless} until the trial is adopted.`;
-  const copies = namespace === undefined ? await listCopies(client, name, exception.namespace) : undefined;
+  const copies = namespace === undefined ? await listCopies(reader, name, exception.namespace) : undefined;
   if (copies?.length === 0) effect = `${harmless}, because the policy does not apply there.`;
   const changes =
     namespace === undefined

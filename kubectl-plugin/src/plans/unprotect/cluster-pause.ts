@@ -44,7 +44,8 @@ export async function planClusterPause(
   request: MonitorRequest,
 ): Promise<Plan> {
   const target = objectAt(connection, CLUSTER_POLICIES, name);
-  const { client, title } = target;
+  const { reader } = connection;
+  const { title } = target;
   const existing = await target.find();
   const current = (existing ? clusterPolicyOrOutlineOf(existing).spec.exceptions : []).filter(
     (each) => isClusterPause(each) && !hasEnded(each, clusterNowMs()),
@@ -55,7 +56,7 @@ export async function planClusterPause(
   const edited = existing && (change(existing) ?? existing);
   const update = (policy: WorkloadPolicy) =>
     edited !== undefined && managerOf(policy) === name ? toUpdatedCopy(policy, edited) : policy;
-  const findShortfall = async () => await findRemainingDenials(client, { kind: 'cluster' }, update);
+  const findShortfall = async () => await findRemainingDenials(reader, { kind: 'cluster' }, update);
   const checked = until === undefined ? {} : { findShortfall };
   if (existing === undefined) return { steps: [saying(`${title} does not exist.`)], ...checked };
 
@@ -65,7 +66,7 @@ export async function planClusterPause(
   if (until !== undefined) {
     const what = `${title} to monitor mode in all its namespaces until ${describeEnd(until, clusterNowMs())}`;
     const ending = plugin`unprotect ${clusterWords(name)} --for 0`;
-    return await withoutFutileWaits(client, {
+    return await withoutFutileWaits(reader, {
       steps: [{ write, ...reporting('Switched', 'switch', what) }, ...following],
       next: [prose`The temporary monitor mode ends by itself. To end it now: ${ending}`],
       findShortfall,
@@ -75,8 +76,8 @@ export async function planClusterPause(
     current.length === 0
       ? saying(`${title} is not in temporary monitor mode as a whole.`)
       : { write, ...reporting('Ended', 'end', `the temporary monitor mode of ${title}`) };
-  const copies = (await listCopies(client, name)) ?? [];
-  return await withoutFutileWaits(client, {
+  const copies = (await listCopies(reader, name)) ?? [];
+  return await withoutFutileWaits(reader, {
     notes: warnOfDeniedCommands(copies.map((copy): PolicyChange => [copy, update(copy).spec])),
     // An earlier run may have been interrupted, so update the copies even if the cluster policy is unchanged.
     steps: [report, ...following],

@@ -4,6 +4,7 @@ import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policie
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { plugin } from '../../base/command.ts';
 import { prose } from '../../base/prose.ts';
@@ -33,6 +34,7 @@ import { toUpdatedCopy } from '../policy-copies.ts';
 import { findRemainingDenials } from './remaining-denials.ts';
 import { listPolicies, listCopies } from '../../model/protection-facts.ts';
 import { withMarkForPause } from '../protect/privileged-refusal.ts';
+import type { ClusterReader } from '../../cluster/cluster-reader.ts';
 
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
 const CONFIRMATION_MS = 30_000;
@@ -55,8 +57,9 @@ export async function planClusterRelease(
   mode: 'monitor' | undefined,
 ): Promise<Plan> {
   const target = objectAt(connection, CLUSTER_POLICIES, name);
-  const { client, title } = target;
-  const all = await listObjects(client, CLUSTER_POLICIES, undefined);
+  const { reader } = connection;
+  const { title } = target;
+  const all = await listObjects(reader, CLUSTER_POLICIES, undefined);
   const existing = all.find(({ metadata }) => metadata.name === name);
   const others = all.filter((each) => each !== existing).map(({ metadata }) => metadata.name);
   const notes =
@@ -65,9 +68,9 @@ export async function planClusterRelease(
           `These other cluster policies stay in force, unless you select one of them with --name: ${shortList(others)}`,
         ]
       : [];
-  const isDown = await isControllerDown(client);
+  const isDown = await isControllerDown(reader);
   const findShortfall = async () =>
-    await findRemainingDenials(client, { kind: 'cluster' }, (policy) =>
+    await findRemainingDenials(reader, { kind: 'cluster' }, (policy) =>
       existing !== undefined && managerOf(policy) === name
         ? toUpdatedCopy(policy, withSpec(existing, { mode: 'monitor' }))
         : policy,
@@ -75,12 +78,13 @@ export async function planClusterRelease(
   const checked = mode === undefined ? {} : { findShortfall };
   if (existing === undefined) return { notes, steps: [saying(`${title} does not exist.`)], ...checked };
 
-  const copies = isDown ? await listPolicies(client, undefined, `${CLUSTER_POLICY_LABEL}=${name}`) : [];
+  const copies = isDown ? await listPolicies(reader, undefined, `${CLUSTER_POLICY_LABEL}=${name}`) : [];
   // A copy in temporary monitor mode counts too, because it would deny again when that mode ends.
   const stillDenies = copies.some(({ spec }) => spec.mode === 'protect');
-  const outageSteps = stillDenies ? [failWithManualSwitch(client, name, mode !== undefined)] : [];
+  const outageSteps = stillDenies ? [failWithManualSwitch(reader, name, mode !== undefined)] : [];
   const release = { target, existing, outage: isDown ? { steps: outageSteps } : undefined };
-  const plan = mode === undefined ? await planClusterDeletion(release) : planClusterMonitoring(release);
+  const plan =
+    mode === undefined ? await planClusterDeletion(reader, release) : planClusterMonitoring(release);
   return { ...plan, notes: [...notes, ...(plan.notes ?? [])], ...checked };
 }
 
@@ -101,8 +105,11 @@ function planClusterMonitoring({ target, existing, outage }: ClusterRelease): Pl
   };
 }
 
-async function planClusterDeletion({ target, existing, outage }: ClusterRelease): Promise<Plan> {
-  const covered = await listCoveredNamespaces(target);
+async function planClusterDeletion(
+  reader: ClusterReader,
+  { target, existing, outage }: ClusterRelease,
+): Promise<Plan> {
+  const covered = await listCoveredNamespaces(reader, target.name);
   const notes: Note[] = [];
   if (covered.length > 0) {
     const where = prose`${counted(covered.length, 'namespace')}: ${shortList(covered, plugin`policy list -A`)}`;
@@ -110,9 +117,9 @@ async function planClusterDeletion({ target, existing, outage }: ClusterRelease)
       warning: prose`this deletes the policy with its exceptions and violations. The policy applies to ${where}`,
     });
   }
-  notes.push(...(await describeLostCopies(target, () => true)));
+  notes.push(...(await describeLostCopies({ ...target, client: reader }, () => true)));
   async function check(): Promise<Progress> {
-    const left = await listCoveredNamespaces(target);
+    const left = await listCoveredNamespaces(target.client, target.name);
     if (left.length === 0) return { done: ['The policy no longer applies to any namespace.'] };
     const timeout = createControllerTimeout(
       prose`the deleted policy is still in force in these namespaces: ${shortList(left, plugin`policy list -A`)}`,
@@ -148,7 +155,7 @@ async function describeAllowed({ client, name }: ObjectHandle, next: ClusterWork
   return describeLost(findLostCopies(managed, name, () => next));
 }
 
-async function listCoveredNamespaces({ client, name }: ObjectHandle): Promise<string[]> {
+async function listCoveredNamespaces(client: ApiClient, name: string): Promise<string[]> {
   const managed = await listObjects(client, POLICIES, undefined, `${CLUSTER_POLICY_LABEL}=${name}`);
   return [...new Set(managed.map(({ metadata }) => metadata.namespace ?? ''))];
 }

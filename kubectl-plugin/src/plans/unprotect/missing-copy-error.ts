@@ -17,14 +17,14 @@ import type { MonitorRequest } from './temporary-monitor.ts';
  * copy, and the namespace lacks that copy. Otherwise returns undefined.
  */
 export async function findMissingCopyError(
-  { client, namespace }: Connection,
+  { reader, namespace }: Connection,
   operand: string,
   workload: WorkloadReference | undefined,
   { time = '1h', reason = 'incident' }: Partial<MonitorRequest> = {},
 ): Promise<PluginError | undefined> {
-  const stored = await listPolicies(client, namespace).catch(ignoreForbidden);
+  const stored = await listPolicies(reader, namespace).catch(ignoreForbidden);
   if (stored === undefined) return undefined;
-  const [copy] = (await findMissingCopies(client, stored, [namespace])).copies;
+  const [copy] = (await findMissingCopies(reader, stored, [namespace])).copies;
   if (copy === undefined) return undefined;
   const manager = managerOf(copy) ?? '';
   if (![manager, copy.metadata.name].includes(policyName(operand))) return undefined;

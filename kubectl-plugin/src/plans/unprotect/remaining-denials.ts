@@ -16,7 +16,6 @@ import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import type { Shortfall } from '../plan.ts';
 import { clusterWords } from '../protect/namespace-policy.ts';
 import { findMissingCopies } from './missing-copies.ts';
-import { ClusterReader } from '../../cluster/cluster-reader.ts';
 import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
 
 export const FOR_AN_HOUR = ['--for', '1h', '--reason', 'incident'];
@@ -84,7 +83,7 @@ async function listDenials(
 ): Promise<Denial[]> {
   const denying = all.filter((each) => !isTrial(each) && mayDeny(each.spec, undefined, clusterNowMs()));
   if (denying.length === 0) return [];
-  const { of } = await readNamespaces(new ClusterReader(client), namespace, {
+  const { of } = await readNamespaces(client, namespace, {
     ...PODS_AND_OBJECTS,
     agents: 'installed',
   });

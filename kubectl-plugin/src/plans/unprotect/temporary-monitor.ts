@@ -76,12 +76,12 @@ export interface MonitorTarget {
 
 /** Adds the cluster policy to each target whose namespace lacks its copy. */
 export async function withMissingCopies(
-  { client }: Connection,
+  { reader }: Connection,
   places: readonly MonitorTarget[],
 ): Promise<MonitorTarget[]> {
   const stored = places.flatMap(({ policies }) => policies);
   const { copies, forbidden } = await findMissingCopies(
-    client,
+    reader,
     stored,
     places.map(({ namespace }) => namespace),
   );

@@ -48,7 +48,7 @@ export async function planNamespaceRelease(
   const lost: ViolationItem[] = [];
   const effects: string[] = [];
   for (const namespace of namespaces) {
-    const policies = await listObjects(connection.client, POLICIES, namespace);
+    const policies = await listObjects(connection.reader, POLICIES, namespace);
     const ending = policies.filter((each) => bindingOf(each).allPods === true && !storedManagerOf(each));
     if (ending.length === 0) steps.push(saying(`Namespace ${quote(namespace)} ${HAS_NO_POLICY}.`));
     // If several of a namespace's own policies have this binding, only the oldest one applies. Remove the binding from
@@ -73,7 +73,7 @@ export async function planNamespaceRelease(
 }
 
 async function endBinding(
-  { client }: Connection,
+  { client, reader }: Connection,
   policy: Stored,
 ): Promise<{ readonly steps: PlanStep[]; readonly isDeleted: boolean }> {
   const { namespace = '', name } = policy.metadata;
@@ -93,7 +93,7 @@ async function endBinding(
   ];
   if (!CREATED_NAMES.has(name) || Object.values(bindingOf(change(policy))).includes(true))
     return { steps, isDeleted: false };
-  const pods = await listObjects(client, PODS, namespace, `${POLICY_LABEL}=${name}`).catch(ignoreForbidden);
+  const pods = await listObjects(reader, PODS, namespace, `${POLICY_LABEL}=${name}`).catch(ignoreForbidden);
   if (pods !== undefined && pods.length > 0)
     return {
       steps: [
@@ -127,7 +127,7 @@ export async function planNamespaceMonitoring(
   namespaces: readonly string[],
 ): Promise<Plan> {
   const lists = await Promise.all(
-    namespaces.map(async (each) => await listPolicies(connection.client, each)),
+    namespaces.map(async (each) => await listPolicies(connection.reader, each)),
   );
   const isOwn = (policy: WorkloadPolicy) => isImplicit(policy) && managerOf(policy) === undefined;
   const own = lists.flat().filter(isOwn);
@@ -150,7 +150,7 @@ export async function planNamespaceMonitoring(
       ...steps.filter((step) => 'check' in step),
     ],
     findShortfall: async () =>
-      await findRemainingDenials(connection.client, { kind: 'namespaces', namespaces }, (policy) =>
+      await findRemainingDenials(connection.reader, { kind: 'namespaces', namespaces }, (policy) =>
         isOwn(policy) ? inMonitorMode(policy) : policy,
       ),
     next: denying.map(({ metadata: { name, namespace }, spec }) =>

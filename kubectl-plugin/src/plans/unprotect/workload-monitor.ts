@@ -48,7 +48,7 @@ export async function planWorkloadMonitor(
   workload: WorkloadReference,
   request: MonitorRequest,
 ): Promise<Plan> {
-  const { client, namespace } = connection;
+  const { reader, namespace } = connection;
   const until = parseEnd(request.time, clusterNow());
   let stored: KubeObject;
   try {
@@ -67,7 +67,7 @@ export async function planWorkloadMonitor(
       `${describePolicy(stored)} is a trial, which only reports and has no mode to change`,
     );
   const places = [{ namespace, workload, policies: [policy] }];
-  const plan = await withoutFutileWaits(client, await planTemporaryMonitor(connection, places, request, []));
+  const plan = await withoutFutileWaits(reader, await planTemporaryMonitor(connection, places, request, []));
   const isOpened = until !== undefined && plan.next !== undefined;
   if (!isOpened) return plan;
 

@@ -9,7 +9,7 @@ import { PluginError } from '../../base/plugin-error.ts';
 import { type Line, toPlainText, toVerbatimLines } from '../../base/line.ts';
 import { reportError } from '../../base/error-text.ts';
 import type { Terminal } from '../../base/terminal.ts';
-import type { Connection } from '../../cluster/connection.ts';
+import { type Connection, withNewReader } from '../../cluster/connection.ts';
 import { withGitWarnings } from '../../cluster/git-managers.ts';
 import { CLUSTER_POLICIES, clusterPolicyOrOutlineOf, findObject, POLICIES } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
@@ -105,7 +105,7 @@ export async function runAction(
   };
   const namespace = 'namespace' in action ? action.namespace : '';
   const plain = { client: guarded.client, namespace, close: () => Promise.resolve() };
-  const connection = withGitWarnings(plain, terminal, phase.kind === 'preview');
+  const connection = withGitWarnings(withNewReader(plain), terminal, phase.kind === 'preview');
   // Most actions do not wait for the nodes to load a change, because the page shows that progress live.
   const waits = action.kind === 'promote' || action.kind === 'protectWorkloads';
   const options = {

@@ -17,15 +17,15 @@ import { listPodsByName } from '../../model/protection-facts.ts';
  * The caller must escape unprintable characters before printing.
  */
 export async function describeGaps(
-  { client, namespace }: Connection,
+  { reader, namespace }: Connection,
   exec: ExecQuery,
   pod: Pod,
   events: readonly ContainerEvent[] = [],
 ): Promise<string[]> {
   let pods = [pod];
   if (exec.workload !== undefined && events.some((event) => parseUncheckedStart(event) !== undefined)) {
-    const all = [...((await listPodsByName(client, namespace))?.values() ?? pods)];
-    const owners = await readPodOwners(client, all);
+    const all = [...((await listPodsByName(reader, namespace))?.values() ?? pods)];
+    const owners = await readPodOwners(reader, all);
     pods = all.filter((each) => isAskedAbout(findWorkloadOf(each, owners), exec));
   }
   return describeUncheckedStarts(pods, events, exec.container).map(
