@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { POLICIES } from '../cluster/objects.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import { checkRollback, fieldsAfter, findNewFields, type NewField } from './rollback-check.ts';
+import { toPrintedFinding } from './printed-finding.ts';
 
 const KIND = { kind: 'WorkloadPolicy', plural: 'workloadpolicies', since: '1.0.0' };
 const policy = (spec: object) => ({ metadata: { namespace: 'shop', name: 'web' }, spec });
@@ -44,7 +45,9 @@ it('names a policy whose exception uses a new field, and no other policy', async
   put('pay', {});
   put('web', { exceptions: [{ image: 'example.org/web', mode: 'monitor' }] });
   expect(
-    await checkRollback(cluster.api.client, [{ ...KIND, path: 'spec.exceptions[].image' }]),
+    (await checkRollback(cluster.api.client, [{ ...KIND, path: 'spec.exceptions[].image' }])).map((each) =>
+      toPrintedFinding(each),
+    ),
   ).toMatchObject([
     {
       subject: 'WorkloadPolicy shop/web',

@@ -2,6 +2,7 @@ import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { expect, it } from 'vitest';
 import { healthy, known } from '../testing/doctor-facts.ts';
 import { checkAutoBinding } from './template-checks.ts';
+import { toPrintedFinding } from './printed-finding.ts';
 
 it('does not advise the label for the pods of an operator if automatic binding is unavailable', async () => {
   const workload = { kind: 'Cluster.postgresql.cnpg.io', name: 'orders' };
@@ -13,7 +14,7 @@ it('does not advise the label for the pods of an operator if automatic binding i
     policies: known([policyWith({ executables: {} }, { binding: { autoBind: true, workload } })]),
     unlabelledPods: known([{ metadata }]),
   });
-  expect(findings).toMatchObject([
+  expect(findings.map((each) => toPrintedFinding(each))).toMatchObject([
     {
       message: expect.stringContaining('do not set the policy label through the operator') as string,
       repair: 'kubectl runtime-enforcer protect namespace shop',
@@ -31,7 +32,7 @@ it('suggests no restart if it is unknown what a new pod would be denied', async 
     unlabelledPods: known([{ metadata }]),
     newPodDenials: { ok: false, why: 'the server is busy' },
   });
-  expect(findings).toMatchObject([
+  expect(findings.map((each) => toPrintedFinding(each))).toMatchObject([
     {
       message: expect.stringContaining('the server is busy') as string,
       repair: 'kubectl runtime-enforcer workloads -o wide -n shop',

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { ClusterFacts } from './facts.ts';
 import { checkUncheckedContainers } from './unchecked-containers.ts';
+import { toPrintedFinding } from './printed-finding.ts';
 
 const known = (...value: object[]) => ({ ok: true, value });
 const agent = (status: string) => ({
@@ -32,7 +33,7 @@ function check(metrics: readonly string[] | undefined, more: object = {}) {
 
 it('names the containers that an agent reports, also one that is not ready, with a finding for each cause', () => {
   const samples = [sample('dns', 'policyUnread'), sample('a', 'other'), sample('b', 'other')];
-  expect(check(samples)).toEqual([
+  expect(check(samples).map((each) => toPrintedFinding(each))).toEqual([
     {
       check: 'unchecked-containers',
       severity: 'error',

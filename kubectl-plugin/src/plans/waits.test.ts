@@ -1,6 +1,7 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
+import { toPlainText } from '../base/line.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { objectAt, POLICIES } from '../cluster/objects.ts';
@@ -57,7 +58,7 @@ describe('the wait for a policy', () => {
     const failure: unknown = await waited([failed]).catch((error: unknown) => error);
     expect(failure).toBeInstanceOf(PluginError);
     expect(String(failure)).toContain('is not in force on 1 node ("node-1")');
-    expect((failure as PluginError).remedy).toContain('policy show web -n shop');
+    expect(toPlainText((failure as PluginError).remedy ?? '')).toContain('policy show web -n shop');
   });
 
   it('waits for an agent that restarts, and names its node at the timeout', async () => {
