@@ -21,6 +21,7 @@ let reports: ReconcileReport[];
 let complete: boolean[];
 let removed: string[];
 let registrations: number;
+let registration: Promise<void>;
 let isConnected: boolean;
 let reporting: ReturnType<typeof fakeReporting>;
 let watch: ContainerWatch;
@@ -31,6 +32,7 @@ beforeEach(async () => {
   first = spawn('sleep', ['60'], { stdio: 'ignore' });
   kernel = createFakeKernel();
   [reports, complete, removed, registrations, isConnected] = [[], [], [], 0, false];
+  registration = Promise.resolve();
   reporting = fakeReporting();
 });
 afterEach(async () => {
@@ -49,7 +51,7 @@ function start(source: ReadPod | PodSource = {}, timings = TIMINGS): void {
     isConnected: () => isConnected,
     register: () => {
       registrations++;
-      return Promise.resolve();
+      return registration;
     },
     onReport: (report) => reports.push(report),
     onScanned: (isComplete) => Promise.resolve(void complete.push(isComplete)),
@@ -317,5 +319,17 @@ describe('connected to the runtime', () => {
     await awaitComparisons(5);
     expect(registrations).toBe(1);
     expect(reporting.lines[0]?.fields).toEqual({ containerIds: [id('strange')], count: 1 });
+  });
+
+  it('keeps finding containers while the runtime leaves that registration waiting', async () => {
+    isConnected = true;
+    registration = new Promise(() => undefined);
+    for (const name of ['sandbox', 'strange']) await createCgroup(name);
+    start();
+    watch.remember([pod]);
+    await expect.poll(() => registrations).toBe(1);
+    await createCgroup('restored');
+    await createLink('restored');
+    await expect.poll(() => kernel.binder.container(id('restored'))?.policies[0]?.key).toBe('shop/web');
   });
 });

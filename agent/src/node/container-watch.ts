@@ -156,6 +156,7 @@ export class ContainerWatch {
   #wasConnected = false;
   #hasScanned = false;
   #isFailing = false;
+  #isRegistering = false;
 
   constructor(parts: ContainerWatchParts) {
     this.#parts = parts;
@@ -290,7 +291,7 @@ export class ContainerWatch {
 
     const unidentified = this.#withoutSandboxes(unnamed);
     if (!isConnected) await this.#parts.onScanned(!hasReadFailed && unidentified.length === 0);
-    else if (isComparisonDue) await this.#registerIfNeeded(unidentified);
+    else if (isComparisonDue) this.#registerIfNeeded(unidentified);
   }
 
   #isUnknown(link: string): boolean {
@@ -469,7 +470,7 @@ export class ContainerWatch {
    * container is stopping, a registration blocks the start of all pods on the node. If this keeps happening, the
    * node's `/var/log/containers`, where the agent reads the names, may not be mounted into the agent's pod.
    */
-  async #registerIfNeeded(unidentified: readonly PodCgroup[]): Promise<void> {
+  #registerIfNeeded(unidentified: readonly PodCgroup[]): void {
     const containerIds = unidentified.map(({ containerId }) => containerId);
     const lasting = containerIds.filter((id) => this.#unidentifiedBefore.has(id));
     this.#unidentifiedBefore = new Set(containerIds);
@@ -477,12 +478,17 @@ export class ContainerWatch {
       this.#registration.resetDelay();
       return;
     }
-    if (performance.now() < (this.#registration.atMs ?? 0)) return;
+    if (this.#isRegistering || performance.now() < (this.#registration.atMs ?? 0)) return;
     this.#registration.postpone();
     this.#parts.log.warn(
       { containerIds: lasting.slice(0, 10), count: lasting.length },
       'found unidentified containers; registering with the container runtime again',
     );
-    await this.#parts.register();
+    // The runtime can leave a registration waiting for as long as a container is stopping, and the scans must go on.
+    this.#isRegistering = true;
+    this.#parts
+      .register()
+      .finally(() => (this.#isRegistering = false))
+      .catch((error: unknown) => this.#isStopped() || this.#onFailure(error));
   }
 }

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createNriPlugin } from './plugin.ts';
 import type { NriContainer, NriPodSandbox } from './messages.ts';
+import { acceptPlugin, type FakeRuntimePlugin } from '../testing/fake-runtime.ts';
 import {
   usePluginFixture,
   sampleContainer as container,
@@ -241,34 +242,49 @@ describe('the handshake', () => {
 });
 
 describe('the connection', () => {
+  const TIMERS: ('setTimeout' | 'clearTimeout' | 'setInterval' | 'clearInterval')[] = [
+    'setTimeout',
+    'clearTimeout',
+    'setInterval',
+    'clearInterval',
+  ];
   afterEach(() => void vi.useRealTimers());
 
-  it('is reopened if the handshake times out', async () => {
-    let silent = 0;
-    let unsynchronized = 0;
-    const runtime = await startRuntime({ intercept: () => ++silent === 1 });
-    const { plugin } = createPlugin({ unsynchronized: () => unsynchronized++ });
-    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  it('stays open while the runtime does not answer the registration', async () => {
+    const waiting = Promise.withResolvers<Socket>();
+    const runtime = await startRuntime({ intercept: (socket) => (waiting.resolve(socket), true) });
+    const { plugin, counts, logged } = createPlugin();
+    vi.useFakeTimers({ toFake: TIMERS });
     const started = plugin.start();
-    await vi.waitUntil(() => vi.getTimerCount() > 0 && silent === 1);
-    await vi.advanceTimersByTimeAsync(30_000);
+    await vi.waitUntil(() => counts.has('connects'));
+    await vi.advanceTimersByTimeAsync(90_000);
     vi.useRealTimers();
-    await Promise.all([runtime.serve(), started]);
-    expect(unsynchronized).toBe(1);
+    expect(logged.filter((line) => line.includes('did not finish Synchronize'))).toHaveLength(3);
+    expect(plugin.connected).toBe(false);
+
+    const accepted = Promise.withResolvers<FakeRuntimePlugin>();
+    acceptPlugin(await waiting.promise, { socketPath: runtime.socketPath }, accepted.resolve);
+    const seen = await accepted.promise;
+    await seen.configure();
+    await Promise.all([seen.synchronize([], []), started]);
+    expect(counts.get('connects')).toBe(1);
   });
 
   it.each([
     { name: 'cri-o', version: '1.36.3' },
     { name: 'containerd', version: 'v1.7.24' },
-  ])('that $name leaves waiting is explained by a stopping container', async (identity) => {
+  ])('that $name leaves waiting stays open, and is explained by a stopping container', async (identity) => {
     const runtime = await startRuntime(identity);
     const { plugin, logged } = createPlugin();
-    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    vi.useFakeTimers({ toFake: TIMERS });
     const started = plugin.start();
-    await (await runtime.accept()).configure();
-    await vi.advanceTimersByTimeAsync(30_000);
-    vi.useRealTimers();
-    await Promise.all([runtime.serve(), started]);
+    const seen = await runtime.accept();
+    await seen.configure();
+    await vi.advanceTimersByTimeAsync(60_000);
+    await Promise.all([seen.synchronize([], []), started]);
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(plugin.connected).toBe(true);
+    expect(logged.filter((line) => line.includes('did not finish Synchronize'))).toHaveLength(2);
     expect(logged.join()).toMatch(/a container of this node is stopping; no pod can start/);
     expect(logged.join()).not.toContain('containerd');
   });

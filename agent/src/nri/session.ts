@@ -41,13 +41,14 @@ import type { TtrpcCall } from './ttrpc-server.ts';
 import { TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
 
 /**
- * How long the agent waits, after connecting, for the last part of Synchronize. That can take long, because a runtime
- * registers one plugin at a time and first waits for the requests that it is processing.
+ * How often the agent warns while it waits for the last part of Synchronize. That can take long, because a runtime
+ * registers one plugin at a time and first waits for the containers that are stopping. The agent never gives up,
+ * because a new connection would lose its place, and queue behind the next stop.
  *
- * If the wait keeps timing out, containerd may be deadlocked. Version 2.1 can deadlock if the agent connects while
+ * The repeated warning also reveals a deadlock of containerd. Version 2.1 can deadlock if the agent connects while
  * `crictl rmp` removes a pod that still has containers. The kubelet never causes that, because it removes them first.
  */
-const HANDSHAKE_TIMEOUT_MS = 30_000;
+const HANDSHAKE_WARNING_MS = 30_000;
 
 /**
  * While the runtime sends its list of containers (Synchronize), the agent pauses its background work, for at most this
@@ -57,7 +58,7 @@ const HANDSHAKE_TIMEOUT_MS = 30_000;
 const RECEIVE_PAUSE_MS = DEFAULT_REQUEST_TIMEOUT_MS;
 
 const WAITS_FOR_STOP =
-  'the container runtime has not accepted the agent yet, probably because a container of this node is stopping; ' +
+  'the container runtime did not finish Synchronize yet, probably because a container of this node is stopping; ' +
   'no pod can start on the node until that container has stopped, which can take the whole grace period of its pod';
 const LIST_TOO_LARGE =
   'the container runtime closed the connection before it sent its containers; if that keeps happening, update it, ' +
@@ -95,7 +96,6 @@ export class NriSession {
    */
   #synchronized: Promise<void> | undefined;
   #firstPartAtMs: number | undefined;
-  #hasHandshakeTimedOut = false;
   #pendingCalls = 0;
   readonly #idleWaiters: (() => void)[] = [];
 
@@ -116,14 +116,9 @@ export class NriSession {
         log.warn({ reason }, 'the container runtime sent a malformed NRI frame');
       },
     });
-    this.#handshakeTimer = setTimeout(() => {
-      this.#hasHandshakeTimedOut = true;
-      this.close(
-        new Error(`the container runtime did not finish Synchronize within ${HANDSHAKE_TIMEOUT_MS} ms`),
-      );
-    }, HANDSHAKE_TIMEOUT_MS);
+    this.#handshakeTimer = setInterval(() => log.warn({}, WAITS_FOR_STOP), HANDSHAKE_WARNING_MS);
     this.#register();
-    this.ended = this.#connection.closed.finally(() => clearTimeout(this.#handshakeTimer));
+    this.ended = this.#connection.closed.finally(() => clearInterval(this.#handshakeTimer));
   }
 
   /** Resolves when no reply is pending. */
@@ -142,7 +137,6 @@ export class NriSession {
    */
   explainMissingList(): string | undefined {
     if (this.#synchronized !== undefined) return undefined;
-    if (this.#hasHandshakeTimedOut) return WAITS_FOR_STOP;
     return isLimitedToSmallLists(this.#runtime) ? LIST_TOO_LARGE : undefined;
   }
 
@@ -150,7 +144,7 @@ export class NriSession {
     const { pluginName, pluginIndex } = this.#options;
     const registration = nriCodecs().registerPlugin.encode({ pluginName, pluginIdx: pluginIndex });
     this.#connection.client
-      .call(RUNTIME_SERVICE, 'RegisterPlugin', registration, HANDSHAKE_TIMEOUT_MS)
+      .call(RUNTIME_SERVICE, 'RegisterPlugin', registration)
       .catch((cause: unknown) =>
         this.close(new Error('the container runtime refused the registration', { cause })),
       );
@@ -183,7 +177,7 @@ export class NriSession {
     this.#firstPartAtMs ??= performance.now();
     const state = this.#collect(call.payload);
     if (state === undefined) return nriCodecs().synchronizeResponse.encode({ more: true });
-    clearTimeout(this.#handshakeTimer);
+    clearInterval(this.#handshakeTimer);
     this.#stateReceived.resolve(undefined);
     const work = urgently(() => this.#applyState(state));
     this.#synchronized = work;

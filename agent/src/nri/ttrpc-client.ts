@@ -16,9 +16,9 @@ const MAX_STREAM_ID = 0xffff_ffff;
 export interface TtrpcClient {
   /**
    * Makes a unary call and returns the encoded reply. Rejects with a {@link TtrpcStatusError} for an error reply, a
-   * timeout or an oversized message, or with the reason passed to `fail`.
+   * timeout or an oversized message, or with the reason passed to `fail`. Without `timeoutMs`, the call has no time limit.
    */
-  call(service: string, method: string, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
+  call(service: string, method: string, payload: Uint8Array, timeoutMs?: number): Promise<Uint8Array>;
   /** Processes bytes that arrived on the connection. A reply for which no call is waiting is ignored. */
   receive(bytes: Uint8Array): void;
   /** Rejects all pending and later calls. */
@@ -46,7 +46,7 @@ export function createTtrpcClient(send: (message: Uint8Array) => void): TtrpcCli
     if (streamId > MAX_STREAM_ID) throw new Error('all ttrpc stream ids of this connection are used up');
     nextStreamId += 2;
     const { promise, resolve, reject } = Promise.withResolvers<TtrpcFrame>();
-    const timer = setTimeout(() => reject(onTimeout()), timeoutMs);
+    const timer = timeoutMs > 0 ? setTimeout(() => reject(onTimeout()), timeoutMs) : undefined;
     pending.set(streamId, { resolve, reject });
     try {
       send(encodeTtrpcFrame(streamId, TTRPC_REQUEST, request));
@@ -58,7 +58,7 @@ export function createTtrpcClient(send: (message: Uint8Array) => void): TtrpcCli
   };
 
   return {
-    async call(service, method, payload, timeoutMs) {
+    async call(service, method, payload, timeoutMs = 0) {
       const request = nriCodecs().request.encode({
         service,
         method,
