@@ -82,6 +82,14 @@ describe('containers bound after their start', () => {
     expect(counters.value('running_unlisted')).toBe(3);
   });
 
+  it('are not called running if their first process still waits for its start', async () => {
+    const { late, lines } = createFixture();
+    const start = { startedMs: 1_000, hasExecuted: false };
+    late.add({ ...asLate(fakeContainer({ policy: 'shop/web' })), start });
+    await late.settled();
+    expect(lines).toEqual([]);
+  });
+
   it.each([
     [{ drift: 'Deny' }, 'Created'],
     [{ imageFiles: 'All' }, 'Created'],

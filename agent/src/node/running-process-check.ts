@@ -53,7 +53,7 @@ export interface RunningProcessCheck {
 }
 
 interface Check {
-  readonly container: BoundContainer;
+  readonly container: BoundContainer & Pick<LateContainer, 'start'>;
   /** The policy with which the running programs are compared. It is undefined if the container is only learned. */
   readonly policy: ContainerPolicy | undefined;
   readonly previous?: WorkloadPolicySpec;
@@ -91,6 +91,8 @@ export function createRunningProcessCheck(parts: {
     }
     followInBackground(check, entering);
     const occurrences = await unlisted(check, programs);
+    // The container was bound between its creation and its first exec, so nothing has run unchecked.
+    if (container.start?.hasExecuted === false && occurrences.length === 0) return;
     counters.add('running_unlisted', occurrences.length);
     log.warn(
       {
