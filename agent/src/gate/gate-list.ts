@@ -74,6 +74,12 @@ export interface GatedPolicy {
 /** The container, the pod and the verdict of a rule. */
 type Rule = `${string} ${string} ${'wait' | 'unknown' | 'pass'}`;
 
+interface RuleLimits {
+  readonly nowMs: number;
+  /** A policy that needs more rules gets the verdict `unknown`. */
+  readonly maxRules: number;
+}
+
 const UNDECIDED: Rule = `${ANY} ${ANY} unknown`;
 
 /** Returns the text of the list. Temporary exceptions that have ended by `nowMs` are left out. */
@@ -82,11 +88,13 @@ export function* formatGateList(
   policies: readonly GatedPolicy[],
   nowMs: number,
 ): Steps<string> {
-  const text = yield* formatList(settings, policies, nowMs);
-  if (text.length <= MAX_LIST_BYTES) return text;
-  // Without its spec, a policy needs only one rule. Such a coarse list is better than an open gate.
-  const coarse = policies.map((policy) => ({ ...policy, spec: undefined }));
-  return yield* formatList(settings, coarse, nowMs);
+  let text = '';
+  // If the list is too long, give up on the policies with the most rules first. That is better than an open gate.
+  for (const maxRules of [MAX_RULES.ofPolicy, 16, 1]) {
+    text = yield* formatList(settings, policies, { nowMs, maxRules });
+    if (text.length <= MAX_LIST_BYTES) break;
+  }
+  return text;
 }
 
 /** Whether the policy's rules in the list can change without an edit, because a time limit passes. */
@@ -101,7 +109,8 @@ export function changesWithTime({ spec }: GatedPolicy): boolean {
 /** Whether an edit leaves the policy's rules in the list as they are, now and later. An edit of an allow-list does. */
 export function* keepsGateRules(before: GatedPolicy, after: GatedPolicy): Steps<boolean> {
   if (changesWithTime(before) || changesWithTime(after)) return false;
-  const format = (policy: GatedPolicy) => formatNamespace(policy.namespace, [policy], AFTER_ALL_ENDS);
+  const limits = { nowMs: AFTER_ALL_ENDS, maxRules: MAX_RULES.ofPolicy };
+  const format = (policy: GatedPolicy) => formatNamespace(policy.namespace, [policy], limits);
   return (yield* format(before)) === (yield* format(after));
 }
 
@@ -130,7 +139,11 @@ function withOnlyModes<E extends PolicyException>(exceptions: readonly E[]): Omi
     .map(({ executables: _executables, ...rest }) => rest);
 }
 
-function* formatList(settings: GateSettings, policies: readonly GatedPolicy[], nowMs: number): Steps<string> {
+function* formatList(
+  settings: GateSettings,
+  policies: readonly GatedPolicy[],
+  limits: RuleLimits,
+): Steps<string> {
   const { maxWaitMs, isOnHost, isFailOpen, gateLogs, exemptNamespaces } = settings;
   const parts = [
     'runtime-enforcer-gate-list 1',
@@ -141,15 +154,19 @@ function* formatList(settings: GateSettings, policies: readonly GatedPolicy[], n
     ...exemptNamespaces.map((namespace) => `exempt ${namespace}`),
   ];
   for (const [namespace, own] of Map.groupBy(policies, (policy) => policy.namespace))
-    parts.push(yield* formatNamespace(namespace, own, nowMs));
+    parts.push(yield* formatNamespace(namespace, own, limits));
   return `${parts.join('\n')}\nend\n`;
 }
 
-function* formatNamespace(namespace: string, policies: readonly GatedPolicy[], nowMs: number): Steps<string> {
+function* formatNamespace(
+  namespace: string,
+  policies: readonly GatedPolicy[],
+  limits: RuleLimits,
+): Steps<string> {
   let named: string[] = [];
   const implicit: string[] = [];
   for (const policy of policies) {
-    const rules = yield* listRules(policy, nowMs);
+    const rules = yield* listRules(policy, limits);
     // A label that names a policy for all pods has no effect, so the namespace's default policy still applies.
     const isNameable = policy.roles.every((role) => role === 'namespaceDefault');
     // Every policy gets a rule with its name, so that the gate can tell its label from one that names no known policy.
@@ -164,7 +181,7 @@ function* formatNamespace(namespace: string, policies: readonly GatedPolicy[], n
 }
 
 /** Returns the rules for the containers that a policy restricts. */
-function* listRules(policy: GatedPolicy, nowMs: number): Steps<Rule[]> {
+function* listRules(policy: GatedPolicy, { nowMs, maxRules }: RuleLimits): Steps<Rule[]> {
   yield;
   const { spec } = policy;
   if (spec === undefined) return [toRuleWithoutSpec(policy)];
@@ -184,7 +201,7 @@ function* listRules(policy: GatedPolicy, nowMs: number): Steps<Rule[]> {
     );
     for (const pod of new Set(doubts.map(toPodPattern))) rules.push(`${container} ${pod} unknown`);
     rules.push(toRule(container, lasting));
-    if (rules.length > MAX_RULES.ofPolicy) return [UNDECIDED];
+    if (rules.length > maxRules) return [UNDECIDED];
   }
   return rules;
 }

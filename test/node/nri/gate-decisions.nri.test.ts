@@ -270,7 +270,7 @@ it('records a start under a policy that the agent has not fetched, if its mode m
   ]);
 });
 
-it('stays closed if the rules of the policies would not fit into the list', async () => {
+it('if the list would be too long, the containers of the longest policies start and are recorded', async () => {
   const { node, runtime } = await startGatedNode();
   const long = (index: number): string => String(index).padStart(63, 'a');
   const rulesByContainer = Object.fromEntries(Array.from({ length: 60 }, (_, index) => [long(index), {}]));
@@ -279,6 +279,9 @@ it('stays closed if the rules of the policies would not fit into the list', asyn
   await node.writeList([WEB, ...others.map((names) => ({ ...WEB, ...names, spec }))]);
   expect(await runtime.run()).toBe('creation refused');
   expect(await runtime.run({ labels: {} })).toBe('started');
+  const labels = { [POLICY_LABEL]: long(0) };
+  expect(await runtime.run({ namespace: long(1), labels, container: long(2) })).toBe('started');
+  expect(await node.passed()).toMatchObject([{ reason: 'undecided', namespace: long(1) }]);
 });
 
 describe('the gate opens, and records the start,', () => {
