@@ -33,5 +33,5 @@ static bool tick(int queue, const struct plugin *plugin)
 
 void run_host_gate(void)
 {
-	serve(&(struct plugin){.connection.fd = RUNTIME_FD}, tick);
+	serve(&(struct plugin){.connection.fd = RUNTIME_FD}, open_queue(), tick);
 }

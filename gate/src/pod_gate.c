@@ -50,22 +50,25 @@ static bool tick(int queue, const struct plugin *plugin)
 }
 
 // Waits in the queue until the connected gate leaves or dies, or until this gate is asked to leave.
-static bool wait_for_connection(int place, struct plugin *plugin)
+static bool wait_for_connection(int place, struct plugin *plugin, int *queue)
 {
 	while (!wait_readable(place, TICK_MS) && !file_exists(leaving_file))
 		maintain();
 	bool is_taken = take_connection(place, plugin);
+	if (is_taken)
+		*queue = open_queue();
 	close(place);
 	return is_taken;
 }
 
-// Gets a connection from another gate or from the runtime. Returns false if there is none to be had now.
-static bool get_connection(struct plugin *plugin)
+// Gets a connection from another gate or from the runtime, and opens the queue. Returns false if there is
+// none to be had now.
+static bool get_connection(struct plugin *plugin, int *queue)
 {
 	struct list list = maintain();
 	int place = join_queue();
 	if (place >= 0)
-		return wait_for_connection(place, plugin);
+		return wait_for_connection(place, plugin, queue);
 	// Without a list, the gate would only let everything pass.
 	if (list.state == LIST_MISSING) {
 		usleep(TICK_MS * 1000);
@@ -78,10 +81,10 @@ static bool get_connection(struct plugin *plugin)
 	}
 	// The runtime may have started just now. It has then launched the file on the host before it began to
 	// listen.
-	place = join_queue();
+	place = join_or_open_queue(queue);
 	if (place >= 0) {
 		close(fd);
-		return wait_for_connection(place, plugin);
+		return wait_for_connection(place, plugin, queue);
 	}
 	*plugin = (struct plugin){.connection.fd = fd};
 	return true;
@@ -93,9 +96,10 @@ _Noreturn static void work(void)
 	signal(SIGCHLD, SIG_IGN);
 	for (unsigned pause_s = 0; !file_exists(leaving_file);) {
 		struct plugin plugin;
-		if (!get_connection(&plugin))
+		int queue;
+		if (!get_connection(&plugin, &queue))
 			continue;
-		if (serve(&plugin, tick))
+		if (serve(&plugin, queue, tick))
 			break;
 		fputs("the connection to the container runtime has ended\n", stderr);
 		pause_s = plugin.is_synchronized ? 0 : 2 * pause_s + 1;

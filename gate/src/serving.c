@@ -1,7 +1,6 @@
 #include "serving.h"
 #include <fcntl.h>
 #include <unistd.h>
-#include "succession.h"
 #include "system.h"
 
 #define WATCHDOG_S 30
@@ -11,10 +10,9 @@ void feed_watchdog(void)
 	alarm(WATCHDOG_S);
 }
 
-bool serve(struct plugin *plugin, tick_function tick)
+bool serve(struct plugin *plugin, int queue, tick_function tick)
 {
 	int fd = plugin->connection.fd;
-	int queue = open_queue();
 	bool is_connected = fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) & ~O_NONBLOCK) == 0 &&
 			    (plugin->is_synchronized || send_registration(&plugin->connection));
 	bool has_left = false;

@@ -1,5 +1,7 @@
 #include "succession.h"
+#include <fcntl.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/socket.h>
 #include <unistd.h>
 #include "paths.h"
@@ -10,13 +12,24 @@
 enum { RUNTIME_CRIO = 'c', RUNTIME_OTHER = 'o' };
 
 #define QUEUE_LENGTH 64
+// How long a leaving gate waits for the next gate to open its own queue.
+#define TAKEOVER_WAIT_MS 5000
 
 union attachment {
 	struct cmsghdr header;
 	char space[CMSG_SPACE(sizeof(int))];
 };
 
-int open_queue(void)
+// While a gate replaces the socket, no other gate must conclude that the node has no queue. Closing the
+// result releases the lock.
+static int lock_queue(void)
+{
+	int lock = open(GATE_DIRECTORY, O_RDONLY | O_DIRECTORY);
+	flock(lock, LOCK_EX);
+	return lock;
+}
+
+static int replace_queue(void)
 {
 	struct sockaddr_un address = to_socket_address(SUCCESSION_SOCKET);
 	int queue = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0);
@@ -32,6 +45,24 @@ int open_queue(void)
 int join_queue(void)
 {
 	return connect_to(SUCCESSION_SOCKET);
+}
+
+int open_queue(void)
+{
+	int lock = lock_queue();
+	int queue = replace_queue();
+	close(lock);
+	return queue;
+}
+
+int join_or_open_queue(int *queue)
+{
+	int lock = lock_queue();
+	int place = join_queue();
+	if (place < 0)
+		*queue = replace_queue();
+	close(lock);
+	return place;
 }
 
 static struct msghdr describe_message(struct iovec *content, union attachment *attachment)
@@ -58,6 +89,10 @@ bool pass_connection(int queue, const struct plugin *plugin)
 	// A gate that has exited keeps its place in the queue, and sending to it fails.
 	for (int next; (next = accept(queue, NULL, NULL)) >= 0;) {
 		bool is_sent = sendmsg(next, &message, MSG_NOSIGNAL) == 1;
+		// If this queue closed before the next one is open, a third gate would register with the
+		// runtime.
+		if (is_sent)
+			wait_readable(next, TAKEOVER_WAIT_MS);
 		close(next);
 		if (is_sent)
 			return true;

@@ -13,9 +13,13 @@ int open_queue(void);
 // -1 if no gate is connected.
 int join_queue(void);
 
+// Like `join_queue`. But if no gate is connected, it opens the queue, and stores that socket in `queue`. So
+// only one of several gates gets -1, and goes on to register with the runtime.
+int join_or_open_queue(int *queue);
+
 // Passes the connection to a gate in the queue, and returns false if there is none.
 bool pass_connection(int queue, const struct plugin *plugin);
 
 // Takes the connection from a socket of `join_queue`. Returns false if the other gate has died without
-// passing it.
+// passing it. Open the queue before you close `place`, because the other gate then closes its own queue.
 bool take_connection(int place, struct plugin *plugin);

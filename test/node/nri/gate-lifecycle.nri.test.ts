@@ -1,11 +1,12 @@
 // How the real gate installs itself, survives failures, and passes the runtime's connection to the next gate.
 
 import { existsSync } from 'node:fs';
-import { readdir, readFile, rm } from 'node:fs/promises';
+import { readdir, readFile, readlink, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
-import { GATE_LOG_LINK, type GateNode, HOST_FILE } from '../../harness/gate/gate-node.ts';
+import { GATE_LOG_LINK, type GateNode, HOST_FILE, type PodGate } from '../../harness/gate/gate-node.ts';
 import { NRI_MODULES, type NriVersion } from '../../harness/nri-runtime/nri-runtime-binary.ts';
 import {
   countRegistrations,
@@ -68,6 +69,25 @@ describe('the gate of a pod', () => {
     node.startPodGate('second');
     do expect(await runtime.run()).toBe('creation refused');
     while (!(hasLeft as boolean));
+    expect(await runtime.run()).toBe('creation refused');
+    expect(countRegistrations(runtime)).toBe(1);
+  });
+
+  it('keeps a third gate from registering while the second one is slow to take the connection', async () => {
+    const { node, runtime, gate } = await startGatedNode();
+    const second = node.startPodGate('second');
+    await untilQueued(second);
+    await untilQueued(node.startPodGate('third'));
+    process.kill(await second.worker(), 'SIGSTOP');
+    const left = gate.leave();
+    // The first gate passes the connection on within a second.
+    await delay(2_000);
+    process.kill(await second.worker(), 'SIGCONT');
+    await left;
+    expect(await runtime.run()).toBe('creation refused');
+    expect(countRegistrations(runtime)).toBe(1);
+
+    await second.leave();
     expect(await runtime.run()).toBe('creation refused');
     expect(countRegistrations(runtime)).toBe(1);
   });
@@ -235,6 +255,11 @@ describe('the gate that the runtime launches', () => {
     await expect.poll(() => runtime.run()).toBe('started');
   });
 });
+
+/** Waits until a gate has a socket. While another gate is connected, that socket is its place in the queue. */
+async function untilQueued(gate: PodGate): Promise<void> {
+  await expect.poll(async () => readlink(`/proc/${await gate.worker()}/fd/3`)).toMatch(/^socket:/);
+}
 
 /** The kernel lists a child under the thread that started it. */
 async function findLaunchedGate(runtimePid: number): Promise<number> {
