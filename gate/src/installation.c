@@ -21,7 +21,9 @@ static bool is_installed(void)
 {
 	FILE *own = fopen(OWN_PROGRAM, "re");
 	FILE *copy = fopen(PLUGIN_FILE, "re");
-	bool is_equal = own != NULL && copy != NULL && access(PLUGIN_FILE, X_OK) == 0;
+	struct stat facts;
+	bool is_equal =
+	    own != NULL && copy != NULL && stat(PLUGIN_FILE, &facts) == 0 && (facts.st_mode & S_IXUSR);
 	for (size_t size = 1; is_equal && size > 0;) {
 		char expected[4096], found[4096];
 		size = fread(expected, 1, sizeof expected, own);
@@ -73,9 +75,11 @@ static void install_in_background(void)
 	// answers.
 	closefrom(STDERR_FILENO + 1);
 	alarm(CHECK_INTERVAL_S - 1);
-	int error = is_installed() || install() ? 0 : errno;
+	const char *error = is_installed() || install() ? NULL : strerror(errno);
+	if (error == NULL && access(PLUGIN_FILE, X_OK) != 0)
+		error = "/opt does not allow programs (noexec)";
 	remove_staging_directory();
-	record_installation(error == 0 ? "installed" : "failed", error);
+	record_installation(error == NULL ? "installed" : "failed", error);
 	_exit(0);
 }
 
@@ -92,7 +96,7 @@ void maintain_host_file(const struct list *list, bool is_in_owner_pod)
 		remove_staging_directory();
 		next_check_s = 0;
 		if (is_in_owner_pod && list->state == LIST_VALID)
-			record_installation("off", 0);
+			record_installation("off", NULL);
 	} else if (is_in_owner_pod && list->state == LIST_VALID && seconds_since_boot() >= next_check_s) {
 		next_check_s = seconds_since_boot() + CHECK_INTERVAL_S;
 		install_in_background();

@@ -69,10 +69,10 @@ void record_state(bool is_launched, const char *opening)
 	publish(STATE_FILE, line);
 }
 
-void record_installation(const char *state, int error)
+void record_installation(const char *state, const char *error)
 {
 	char line[192];
 	snprintf(line, sizeof line, "{\"version\":1,\"state\":\"%s\",\"error\":\"%s\"}\n", state,
-		 error != 0 ? strerror(error) : "");
+		 error != NULL ? error : "");
 	publish(INSTALLATION_FILE, line);
 }

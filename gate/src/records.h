@@ -11,5 +11,6 @@ void record_passed(const struct container *container, const char *reason);
 // every second.
 void record_state(bool is_launched, const char *opening);
 
-// Records whether the file on the host is "installed", "failed" or "off". `error` is an errno value, or 0.
-void record_installation(const char *state, int error);
+// Records whether the file on the host is "installed", "failed" or "off". `error` says why it has failed, or
+// is NULL.
+void record_installation(const char *state, const char *error);

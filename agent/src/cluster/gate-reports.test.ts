@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, rm, truncate, utimes, writeFile } from 'node:fs/promises';
+import { chmod, mkdtemp, readdir, rm, truncate, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isUncheckedDaemonSetStart } from '@runtime-enforcer/api/resources/container-event';
@@ -34,7 +34,12 @@ afterEach(async () => {
 
 function createReports({ isOnHost = true } = {}): GateReports {
   const { log } = fakeReporting();
-  const parts = { files: { runDirectory: directory, lastingDirectory: directory }, isOnHost, notices, log };
+  const files = {
+    runDirectory: directory,
+    lastingDirectory: directory,
+    hostProgram: join(directory, 'gate'),
+  };
+  const parts = { files, isOnHost, notices, log };
   return new GateReports({
     ...parts,
     mayProtect: () => Promise.resolve(true),
@@ -155,4 +160,12 @@ it.each([
   if (state !== undefined) await write('host-file', JSON.stringify({ version: 1, state }));
   if (isLaunched) await write('launched', '');
   expect(await createReports({ isOnHost }).rebootCoverage()).toBe(coverage);
+});
+
+it('a reboot is not covered while the host cannot execute the installed file', async () => {
+  await write('host-file', JSON.stringify({ version: 1, state: 'installed' }));
+  await write('gate', '');
+  expect(await createReports().rebootCoverage()).toBe('not-installed');
+  await chmod(join(directory, 'gate'), 0o700);
+  expect(await createReports().rebootCoverage()).toBe('unproven');
 });

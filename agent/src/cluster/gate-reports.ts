@@ -2,7 +2,7 @@
 // them, whether it is open, and whether it covers a reboot. The gate has no network, so it cannot report that itself.
 
 import { existsSync } from 'node:fs';
-import { rename, rm, stat } from 'node:fs/promises';
+import { access, constants, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { DAEMON_SET_CAUSE } from '@runtime-enforcer/api/resources/container-event';
@@ -73,7 +73,7 @@ const checkState = tolerant(object({ open: name }, {}));
 const checkHostFile = tolerant(object({ state: oneOf(['installed', 'failed', 'off']) }, {}));
 
 interface GateReportParts {
-  readonly files: Pick<GateFiles, 'runDirectory' | 'lastingDirectory'>;
+  readonly files: Pick<GateFiles, 'runDirectory' | 'lastingDirectory' | 'hostProgram'>;
   /** The chart value `agent.gate.installOnHost`. */
   readonly isOnHost: boolean;
   readonly notices: Pick<PodNotices, 'startedUnchecked' | 'flush'>;
@@ -139,12 +139,17 @@ export class GateReports implements GateSource {
   }
 
   async rebootCoverage(): Promise<RebootCoverage> {
-    const { runDirectory } = this.#parts.files;
+    const { runDirectory, hostProgram } = this.#parts.files;
     if (!this.#parts.isOnHost) return 'switched-off';
     const hostFile = await readStateFile(join(runDirectory, 'host-file'), checkHostFile);
     if (hostFile?.state === 'off') return 'old-runtime';
     if (hostFile?.state !== 'installed') return 'not-installed';
-    return existsSync(join(runDirectory, 'launched')) ? 'covered' : 'unproven';
+    if (existsSync(join(runDirectory, 'launched'))) return 'covered';
+    // The gate may not see that /opt has the option noexec, because runc drops that option from a container's mounts.
+    return await access(hostProgram, constants.X_OK).then(
+      () => 'unproven',
+      () => (existsSync(hostProgram) ? 'not-installed' : 'unproven'),
+    );
   }
 
   /**

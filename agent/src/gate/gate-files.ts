@@ -5,6 +5,7 @@ import { closeSync, constants, existsSync, fstatSync, mkdirSync, openSync, rmSyn
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { writeFileAtomically } from '../base/atomic-file.ts';
+import { HOST_PID } from '../kernel/mount-info.ts';
 
 /** The runtime passes no arguments to the gate, so neither path depends on the agent's options. */
 export const GATE_RUN_DIRECTORY = '/run/runtime-enforcer/gate';
@@ -20,6 +21,8 @@ const MARK_COUNT = 32;
 export class GateFiles {
   readonly runDirectory: string;
   readonly lastingDirectory: string;
+  /** The gate's file on the host, as the host's own mounts show it. */
+  readonly hostProgram: string;
   readonly #listFile: string;
   #nextMark = 0;
 
@@ -27,6 +30,7 @@ export class GateFiles {
   constructor(root = '/') {
     this.runDirectory = join(root, GATE_RUN_DIRECTORY);
     this.lastingDirectory = join(root, GATE_LASTING_DIRECTORY);
+    this.hostProgram = join(root, `/proc/${HOST_PID}/root/opt/nri/plugins/99-runtime-enforcer-gate`);
     this.#listFile = join(this.lastingDirectory, 'list');
   }
 

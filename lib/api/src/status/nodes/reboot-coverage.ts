@@ -5,6 +5,6 @@
  * - `unproven`: the file is installed, but the runtime has not restarted since, or does not start the file.
  * - `switched-off`: the chart value `agent.gate.installOnHost` is false.
  * - `old-runtime`: the file is not installed, because a broken plugin could keep this runtime from starting.
- * - `not-installed`: the file could not be written, or has not been written yet.
+ * - `not-installed`: the file could not be written, cannot be executed, or has not been written yet.
  */
 export type RebootCoverage = 'covered' | 'unproven' | 'switched-off' | 'old-runtime' | 'not-installed';
