@@ -9,9 +9,13 @@ import { debianPackages } from './debian-packages.ts';
 export const NANOPB_PACKAGE = 'libnanopb-dev';
 
 /** Builds the gate with the nanopb of the images' Debian release, and returns the program's path. */
-export async function buildGate(architecture: Architecture, progress: Progress): Promise<string> {
+export async function buildGate(
+  architecture: Architecture,
+  progress: Progress,
+  repository = REPOSITORY,
+): Promise<string> {
   const nanopb = (await debianPackages(architecture, progress)).directoryOf(NANOPB_PACKAGE);
-  const sources = join(REPOSITORY, 'gate');
+  const sources = join(repository, 'gate');
   const build = { name: 'gate', sources, architecture, variables: [`NANOPB=${nanopb}`] };
   return join(await crossBuild(build, progress), 'gate');
 }
