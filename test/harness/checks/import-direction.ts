@@ -7,11 +7,12 @@ import { sourceFiles } from './source-files.ts';
 /** Folders from the bottom to the top. Each imports only from earlier rows. `.` stands for the loose files. */
 type Layers = readonly (readonly string[])[];
 
+const PROGRAMS = ['agent', 'controller', 'debugger', 'kubectl-plugin'];
 const PACKAGES: Layers = [
   ['lib/api'],
   ['lib/certs', 'lib/flags'],
   ['lib/kube', 'lib/rpc', 'lib/telemetry'],
-  ['agent', 'controller', 'debugger', 'kubectl-plugin'],
+  PROGRAMS,
   ['tools'],
   ['test'],
 ];
@@ -90,7 +91,11 @@ function findProblem(file: string, target: string): string | undefined {
   const packageOf = (path: string): string | undefined =>
     PACKAGES.flat().find((each) => path.startsWith(`${each}/`));
   const [from, to] = [packageOf(file), packageOf(target)];
-  if (from === undefined || to === undefined || TEST_CODE.test(file)) return undefined;
+  if (from === undefined || to === undefined) return undefined;
+  if (TEST_CODE.test(file)) {
+    const isLibraryOnProgram = from.startsWith('lib/') && PROGRAMS.includes(to);
+    return isLibraryOnProgram ? 'move the test into that program, or to test/shared-code' : undefined;
+  }
   if (TEST_CODE.test(target) && from !== 'test' && from !== 'tools') return 'only tests may import test code';
   const isPrivate = ADVICE.test(target) && !PUBLIC_ADVICE.test(target);
   if (isPrivate && !ADVICE.test(file) && from !== 'test') return 'ask advice/adviser.ts instead';

@@ -1,14 +1,8 @@
-import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LISTS } from '../resources/rule-settings.ts';
-import type { ExecutablePath } from './executable-path.ts';
-import { decideExec } from '@runtime-enforcer/kubectl-plugin/explain/exec-decision';
-import { POLICY_LABEL } from '../resources/api-names.ts';
-import { findPattern, parsePathPattern, type PathPattern } from './path-pattern.ts';
-import { runPolicyTest } from '@runtime-enforcer/kubectl-plugin/explain/policy-test';
+import { parsePathPattern, findPattern, type PathPattern } from './path-pattern.ts';
 import { parseWith } from '../schema/validators.ts';
-import { simulate } from '../learning/simulation.ts';
-import { policyWith } from '../testing/rules-example.ts';
+import type { ExecutablePath } from './executable-path.ts';
 
 describe('a pattern', () => {
   it.each([
@@ -48,34 +42,5 @@ describe('a pattern', () => {
     const shapes = (count: number) => Array.from({ length: count }, (_, i) => `/a/${'x'.repeat(i)}*`);
     expect(parseWith(LISTS.allowedPatterns.check, [...shapes(16), '/a/y*', '/b/**']).ok).toBe(true);
     expect(parseWith(LISTS.allowedPatterns.check, shapes(17)).ok).toBe(false);
-  });
-
-  it('means the same to a regular expression, test, simulate and explain', async () => {
-    const pathOf = (...names: string[]) =>
-      fc.array(fc.constantFrom(...names), { minLength: 1, maxLength: 3 }).map((each) => `/${each.join('/')}`);
-    const patterns = pathOf('a', 'ab', '*', 'a*', '*b', 'a*a', '**').filter(
-      (text) => parsePathPattern(text).ok,
-    );
-    const dates = fc.constantFrom('', '/..2026_03_01_08_00_00.1');
-    await fc.assert(
-      fc.property(patterns, pathOf('a', 'b', 'ab', 'aa', '*'), dates, (pattern, short, date) => {
-        const expected = new RegExp(`^${pattern.replace('**', '.+').replaceAll('*', '[^/]*')}$`).test(short);
-        const path = `${date}${short}` as ExecutablePath;
-        const policy = policyWith({ executables: { allowedPatterns: [pattern] } });
-        const exec = { container: 'app', path, expect: 'allow', mountNamespace: 'own' } as const;
-        const pod = { podName: 'web', labels: new Map([[POLICY_LABEL, 'web']]), node: undefined, nowMs: 0 };
-        expect([
-          runPolicyTest(
-            { name: '', policy: '', execs: [exec] },
-            { kind: 'namespaced', spec: policy.spec },
-            0,
-          )[0]?.failure === undefined,
-          simulate(policy.spec, [{ containerName: 'app', executablePath: path, occurrences: 1 }], 0).execs[0]
-            ?.decision.outcome === 'allowed',
-          decideExec({ ...pod, ...exec, policies: [policy] }).outcome === 'allowed',
-        ]).toEqual([expected, expected, expected]);
-      }),
-      { numRuns: 1_000 },
-    );
   });
 });

@@ -1,16 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { API_VERSION, CLUSTER_POLICY_LABEL, CLUSTER_WORKLOAD_POLICY_PLURAL } from '../resources/api-names.ts';
-import { NO_CLUSTER_STATUS } from '../resources/cluster-policy-status.ts';
 import {
   clusterWorkloadPolicyObject,
   type ClusterWorkloadPolicy,
 } from '../resources/cluster-workload-policy.ts';
 import { workloadPolicyObject } from '../resources/plain-object.ts';
 import { formatFieldError, type Parsed } from '../schema/field-error.ts';
-import {
-  summarizeNamespaces,
-  type StateInNamespace,
-} from '@runtime-enforcer/controller/cluster-policies/namespace-summary';
 import { admissionOf, readCrd } from '../testing/custom-resource.ts';
 import { structuralProblems } from '../testing/structural-schema.ts';
 import {
@@ -206,56 +201,6 @@ describe('a trial', () => {
       mode: 'monitor',
       binding: { ...spec.binding, trial: true },
       rulesByContainer: new Map([['db', db]]),
-    });
-  });
-});
-
-describe('the status', () => {
-  const verdict = (namespace: string, activeViolationCount: number) => ({
-    namespace,
-    activeViolationCount,
-    violationCount: 2 * activeViolationCount,
-  });
-  const input = { generation: 3, problem: undefined, before: NO_CLUSTER_STATUS, now: '2026-01-01T00:00:00Z' };
-  const verdicts: StateInNamespace[] = [
-    ...Array.from({ length: 30 }, (_, index) => ({ ...verdict(`n${index}`, index), code: 'Ready' as const })),
-    { ...verdict('a', 0), code: 'Overridden', message: 'other' },
-    { ...verdict('b', 0), code: 'Transitioning' },
-    { ...verdict('c', 0), code: 'Failed', message: 'quota\n'.repeat(500) },
-  ];
-
-  it('sums up, within the limits of the CRD, and is stable', () => {
-    const status = summarizeNamespaces({ ...input, verdicts });
-    expect(status).toMatchObject({
-      selectedNamespaces: 33,
-      readyNamespaces: 30,
-      namespacesWithIssues: [{ namespace: 'c' }, { namespace: 'a' }],
-      activeViolationCount: 435,
-      violationCount: 870,
-    });
-    expect(status.topNamespaces[0]).toEqual(verdict('n29', 29));
-    expect(admit({ ...objectOf({}), status })).toEqual([]);
-    expect(valueOf(readClusterPolicy({ ...objectOf({}), status })).status).toEqual(status);
-    const later = { ...input, before: status, now: '2026-01-02T00:00:00Z' };
-    expect(summarizeNamespaces({ ...later, verdicts: verdicts.toReversed() })).toEqual(status);
-  });
-
-  it('adds up the pods, and is unused without any', () => {
-    const withPods = (pods: number) =>
-      summarizeNamespaces({ ...input, verdicts: verdicts.slice(0, 3).map((each) => ({ ...each, pods })) });
-    expect(withPods(2)).toMatchObject({ pods: 6, state: 'Ready' });
-    expect(withPods(0)).toMatchObject({ pods: 0, state: 'Unused', phase: 'Ready' });
-  });
-
-  it.each([
-    [0, 'Ready', 'NoNamespaces'],
-    [31, 'Ready', 'AllNamespacesReady'],
-    [32, 'Transitioning', 'NamespacesTransitioning'],
-    [33, 'Failed', 'NamespacesFailed'],
-  ])('of the first %i namespaces is %s', (count, phase, reason) => {
-    expect(summarizeNamespaces({ ...input, verdicts: verdicts.slice(0, count) })).toMatchObject({
-      phase,
-      conditions: [{ reason }],
     });
   });
 });

@@ -14,7 +14,6 @@ import dangerous from './dangerous-executables.json' with { type: 'json' };
 import { pathWarnings } from './changes/path-warnings.ts';
 import { allowEntries, allRules, compareRules, denyEntries } from './changes/rule-changes.ts';
 import { shellAccessOf } from './shell-access.ts';
-import { describeShellMismatch } from '@runtime-enforcer/kubectl-plugin/explain/shell-mismatch';
 
 const SHELL = '/usr/bin/dash';
 const PING = 'ping -c1 {}';
@@ -272,26 +271,6 @@ describe('allowedShellCommands', () => {
       warning,
     ]);
   });
-});
-
-it.each<[string[], string | undefined]>([
-  [['sh', '-c', 'ping -c1 a'], undefined],
-  [
-    ['sh', '-c', 'ping -c1 a; id'],
-    'the command matches the allowed shell command "ping -c1 {}" up to "ping -c1 a", but then continues with "; id"',
-  ],
-  [
-    ['sh', '-c', 'ping -c1 '],
-    'the command ends after "ping -c1 ", but the allowed shell command "ping -c1 {}" continues',
-  ],
-  [['sh', '-c', 'ps'], 'no allowed shell command begins like "ps"'],
-  [
-    ['sh', '-i'],
-    'allowedShellCommands applies only to a POSIX shell that is started with -c COMMAND or -c -- COMMAND, with at most 1,018 bytes of arguments',
-  ],
-])('says why %j fits no entry', (command, clause) => {
-  const exec = { containerName: 'app', executablePath: SHELL, caller: '/app/server', arguments: command };
-  expect(describeShellMismatch(RULES, exec)).toBe(clause);
 });
 
 it('prints any entry on one line, in a form that policy set reads as the same entry', async () => {

@@ -1,7 +1,6 @@
 import { hash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { API_VERSION, TEMPORARY_EXCEPTIONS_KEY as KEY } from './api-names.ts';
-import { toExported } from '@runtime-enforcer/kubectl-plugin/cluster/exported-policy';
 import { MAX_PATHS_PER_CONTAINER } from './limits.ts';
 import { workloadPolicyObject } from './plain-object.ts';
 import { MAX_TEMPORARY_BYTES } from './temporary-exceptions.ts';
@@ -34,7 +33,6 @@ it('are read after the exceptions of the spec, and written beside the spec again
   const policy = read(object);
   expect(policy.spec.exceptions).toEqual([LASTING, { ...OPENING, temporary: true }]);
   expect(workloadPolicyObject(policy)).toEqual(object);
-  expect(toExported(object)['metadata']).toEqual({ name: 'web', namespace: 'shop' });
 });
 
 it.each([

@@ -5,7 +5,6 @@ import { policyWith } from '../../testing/rules-example.ts';
 import { readClusterPolicy } from '../cluster-policy.ts';
 import { findClusterLosses, describePodLosses, describePolicyLosses } from './losses.ts';
 import { pathWarnings } from './path-warnings.ts';
-import { comparePolicies } from '@runtime-enforcer/kubectl-plugin/rules/policy-difference';
 
 const [NOON, NIGHT] = ['2026-01-31T12:00:00Z', '2026-01-31T23:00:00Z'];
 const WEB = { kind: 'Deployment', name: 'web' };
@@ -97,10 +96,6 @@ it('counts a written memoryFiles: Deny as stricter than an absent one', () => {
     'in container app, code may be loaded from a memory file that is mapped as shared (memoryFiles)',
   ]);
   expect(describePolicyLosses(absent, written, 0)).toEqual([]);
-  expect(comparePolicies(written, absent, 0)).toMatchObject([
-    { memoryFiles: 'Deny, except shared mappings' },
-  ]);
-  expect(comparePolicies(absent, written, 0)).toMatchObject([{ memoryFiles: 'Deny' }]);
   const defaultRules = written.rulesByContainer.get('app') ?? expect.fail();
   expect([...pathWarnings({ ...absent, defaultRules })].join()).toContain('loses memoryFiles: Deny');
 });

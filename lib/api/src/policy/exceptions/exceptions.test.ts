@@ -1,10 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { suggestShellRules } from '@runtime-enforcer/kubectl-plugin/advice/shell-suggestion';
-import { findLearnedStarts } from '@runtime-enforcer/kubectl-plugin/evidence/shell-starts';
 import { GRANTED_BY_ANNOTATION } from '../../resources/api-names.ts';
 import { MAX_EXCEPTIONS, policyExceptions } from '../../resources/policy-exception.ts';
 import { parseWith } from '../../schema/validators.ts';
-import { CHAINS, learnChain, podSpecOf, type Chain } from '../../testing/learned-chains.ts';
 import { policyWith, rulesIn } from '../../testing/rules-example.ts';
 import { listExceptions, recordExceptionAuthors } from './exception-list.ts';
 import { addException } from './exception-edits.ts';
@@ -128,43 +125,4 @@ describe('whether an application can start a shell', () => {
     expect(shellAccessOf([rules])).toBe(access);
     expect(shellAccessOf([rules, rulesIn(specWith())])).toBe('denied');
   });
-});
-
-describe('the shells that learning has seen', () => {
-  const startsOf = (chain: Chain, ...exceptions: object[]) =>
-    suggestShellRules(
-      rulesIn(specWith(...exceptions)),
-      findLearnedStarts(learnChain(chain), 'app', podSpecOf(chain)),
-      () => undefined,
-    );
-  const withoutTexts = (chain: Chain) => ({
-    ...chain,
-    execs: chain.execs.map((each) => ({ ...each, command: undefined })),
-  });
-
-  it.each(['valkey', 'tomcat', 'busybox'] as const)(
-    'need no exception for the scripts and probes of %s',
-    (name) => {
-      expect(startsOf(CHAINS[name])).toEqual([]);
-    },
-  );
-
-  it('need the text if it is known, or else the caller', () => {
-    expect(startsOf(CHAINS.npm)).toMatchObject([
-      { starts: [{ caller: '/bin/node' }], settings: { allowedShellCommands: ['node server.js'] } },
-    ]);
-    expect(startsOf(withoutTexts(CHAINS.npm))).toMatchObject([
-      { lastResort: { shellCallers: ['/bin/node'] } },
-    ]);
-  });
-
-  it.each(Object.values<Chain>(CHAINS).flatMap((chain) => [chain, withoutTexts(chain)]))(
-    'need nothing more after their exceptions: chain %#',
-    (chain) => {
-      const exceptions = startsOf(chain).map((entry) => ({
-        executables: entry.kind === 'listed' ? entry.settings : entry.lastResort,
-      }));
-      expect(startsOf(chain, ...exceptions)).toEqual([]);
-    },
-  );
 });

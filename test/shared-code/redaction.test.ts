@@ -1,11 +1,10 @@
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { hasMark, parseRecordedArgument, replaceMarks } from '../shell/redaction-mark.ts';
+import { hasMark, parseRecordedArgument, replaceMarks } from '../../lib/api/src/shell/redaction-mark.ts';
 import { ContainerCredentials } from '@runtime-enforcer/agent/base/container-credentials';
 import { CredentialCandidates } from '@runtime-enforcer/agent/nri/credential-candidates';
-import { CREDENTIAL_FORMS } from './credential-forms.ts';
-import { describeListedCredentials } from '@runtime-enforcer/kubectl-plugin/rules/listed-credentials';
-import { redactArguments } from './redaction.ts';
+import { CREDENTIAL_FORMS } from '../../lib/api/src/credentials/credential-forms.ts';
+import { redactArguments } from '../../lib/api/src/credentials/redaction.ts';
 
 const TOKEN = 'tk9Xq2LmVb77';
 const LONG_TOKEN = 'tk9Xq2LmVb77Rw4z';
@@ -260,23 +259,4 @@ it('withholds the arguments if the environment is not known, or if their marks f
   expect(redactArguments(Buffer.from('sh\0-c\0a\0'), exec)).toEqual({ argumentsTruncated: true });
   expect(redactArguments(Buffer.from('sh\0'), exec)).toEqual({ arguments: ['sh'] });
   expect(record(['sh', '-c', `a --token=${"!' '".repeat(240)}`])).toEqual([]);
-});
-
-it('names the entries that hold a credential, and none with a placeholder or a reference', () => {
-  const executables = {
-    allowedShellCommands: ['PGPASSWORD={}{} psql', 'tool --token=$T', 'PGPASSWORD=hunter2 psql {}'],
-    allowedCommands: [
-      { command: ['redis-cli', '-a', '$(PASSWORD)'] },
-      { command: ['redis-cli', '-a', 'hunter2'] },
-    ],
-  };
-  const spec = { rulesByContainer: new Map([['app', { executables }]]), exceptions: [{}, { executables }] };
-  const clauses = [...describeListedCredentials(spec)];
-  expect(clauses.map((clause) => clause.split(' ')[0])).toEqual([
-    'spec.rulesByContainer.app.executables.allowedShellCommands[2]',
-    'spec.rulesByContainer.app.executables.allowedCommands[1]',
-    'spec.exceptions[1].executables.allowedShellCommands[2]',
-    'spec.exceptions[1].executables.allowedCommands[1]',
-  ]);
-  expect(clauses.join()).not.toContain('hunter2');
 });

@@ -2,18 +2,22 @@ import { execFileSync } from 'node:child_process';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ContainerCredentials } from '@runtime-enforcer/agent/base/container-credentials';
-import { CREDENTIAL_FORMS } from '../../credentials/credential-forms.ts';
-import { redactArguments } from '../../credentials/redaction.ts';
-import { escapeArgument, unescapeArgument } from '../../paths/executable-path.ts';
-import type { Settings } from '../../resources/rule-settings.ts';
-import { replaceMarks } from '../../shell/redaction-mark.ts';
-import { reviewEntry } from '../../shell/shell-entry.ts';
-import { toProtectingRules } from '../effective-rules.ts';
-import { decideRecorded, isHiddenByRedaction, type RecordedExec } from '../recorded-exec.ts';
-import { shellAccessOf } from '../shell-access.ts';
+import { CREDENTIAL_FORMS } from '../../lib/api/src/credentials/credential-forms.ts';
+import { redactArguments } from '../../lib/api/src/credentials/redaction.ts';
+import { escapeArgument, unescapeArgument } from '../../lib/api/src/paths/executable-path.ts';
+import type { Settings } from '../../lib/api/src/resources/rule-settings.ts';
+import { replaceMarks } from '../../lib/api/src/shell/redaction-mark.ts';
+import { reviewEntry } from '../../lib/api/src/shell/shell-entry.ts';
+import { toProtectingRules } from '../../lib/api/src/policy/effective-rules.ts';
+import {
+  decideRecorded,
+  isHiddenByRedaction,
+  type RecordedExec,
+} from '../../lib/api/src/policy/recorded-exec.ts';
+import { shellAccessOf } from '../../lib/api/src/policy/shell-access.ts';
 import { describeShellMismatch } from '@runtime-enforcer/kubectl-plugin/explain/shell-mismatch';
-import { suggestCommands } from './command-suggestion.ts';
-import { quoteWord, toShellCommand } from './command-structure.ts';
+import { suggestCommands } from '../../lib/api/src/policy/suggestions/command-suggestion.ts';
+import { quoteWord, toShellCommand } from '../../lib/api/src/policy/suggestions/command-structure.ts';
 
 const SEED = Number(process.env['SEED'] ?? 1);
 const START = {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
-import { MAX_OBSERVED_EXCEPTIONS, NO_STATUS } from '../../resources/workload-policy-status.ts';
-import { policyWith } from '../../testing/rules-example.ts';
-import { policyStatus } from '@runtime-enforcer/controller/status/merging/merge-status';
-import type { NodeAndState } from './node-status.ts';
-import { stateOfPod } from '../workloads/workload-state.ts';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { MAX_OBSERVED_EXCEPTIONS, NO_STATUS } from '@runtime-enforcer/api/resources/workload-policy-status';
+import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
+import { policyStatus } from './merge-status.ts';
+import type { NodeAndState } from '@runtime-enforcer/api/status/nodes/node-status';
+import { stateOfPod } from '@runtime-enforcer/api/status/workloads/workload-state';
 
 const READY: NodeAndState = { nodeName: 'n1', code: 'Ready', message: '' };
 const OF_WEB = { workload: { kind: 'Deployment', name: 'web' }, executables: { allowed: ['/data/tool'] } };

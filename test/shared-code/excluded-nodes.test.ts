@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest';
-import type { ExclusionReason } from './agent-placement.ts';
-import { POLICY_LABEL } from '../../resources/api-names.ts';
-import { MAX_EXCLUDED_NODES, MAX_STATUS_NODES } from '../../resources/limits.ts';
-import { workloadPolicyStatusObject } from '../../resources/plain-object.ts';
-import { NO_STATUS, type WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
-import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
-import { policyWith } from '../../testing/rules-example.ts';
-import { listTransitioning } from './excluded-nodes.ts';
+import type { ExclusionReason } from '../../lib/api/src/status/nodes/agent-placement.ts';
+import { POLICY_LABEL } from '../../lib/api/src/resources/api-names.ts';
+import { MAX_EXCLUDED_NODES, MAX_STATUS_NODES } from '../../lib/api/src/resources/limits.ts';
+import { workloadPolicyStatusObject } from '../../lib/api/src/resources/plain-object.ts';
+import { NO_STATUS, type WorkloadPolicyStatus } from '../../lib/api/src/resources/workload-policy-status.ts';
+import type { WorkloadPolicy } from '../../lib/api/src/resources/workload-policy.ts';
+import { policyWith } from '../../lib/api/src/testing/rules-example.ts';
+import { listTransitioning } from '../../lib/api/src/status/nodes/excluded-nodes.ts';
 import { describeAnswer, decideExec } from '@runtime-enforcer/kubectl-plugin/explain/exec-decision';
 import { policyStatus, type StatusInput } from '@runtime-enforcer/controller/status/merging/merge-status';
-import { readStoredStatus } from '../stored-status.ts';
-import { stateOfPod, type PodFacts } from '../workloads/workload-state.ts';
+import { readStoredStatus } from '../../lib/api/src/status/stored-status.ts';
+import { stateOfPod, type PodFacts } from '../../lib/api/src/status/workloads/workload-state.ts';
 
 const WEB = policyWith({ executables: { allowed: ['/app'] } });
 const POD = { labels: new Map([[POLICY_LABEL, 'web']]), isProductPod: false, nowMs: 0 };

@@ -1,21 +1,21 @@
 import { describe, expect, it } from 'vitest';
-import { workloadPolicyStatusObject } from '../../resources/plain-object.ts';
-import type { ViolationRecord } from '../../resources/violation.ts';
+import { workloadPolicyStatusObject } from '../../lib/api/src/resources/plain-object.ts';
+import type { ViolationRecord } from '../../lib/api/src/resources/violation.ts';
 import {
   MAX_LOST_EVIDENCE,
   NO_STATUS,
   type WorkloadPolicyStatus,
-} from '../../resources/workload-policy-status.ts';
-import { policyWith } from '../../testing/rules-example.ts';
+} from '../../lib/api/src/resources/workload-policy-status.ts';
+import { policyWith } from '../../lib/api/src/testing/rules-example.ts';
 import {
   describeGap,
   EvidenceGaps,
   type EvidenceSubject,
 } from '@runtime-enforcer/kubectl-plugin/evidence/evidence-gaps';
-import { addLosses } from './lost-evidence.ts';
-import { MAX_LOST_EVIDENCE_BYTES } from './violation-status.ts';
+import { addLosses } from '../../lib/api/src/status/violations/lost-evidence.ts';
+import { MAX_LOST_EVIDENCE_BYTES } from '../../lib/api/src/status/violations/violation-status.ts';
 import { policyStatus } from '@runtime-enforcer/controller/status/merging/merge-status';
-import { readStoredStatus } from '../stored-status.ts';
+import { readStoredStatus } from '../../lib/api/src/status/stored-status.ts';
 
 type Facts = Partial<Omit<ViolationRecord, 'id'>>;
 

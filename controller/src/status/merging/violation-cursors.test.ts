@@ -1,11 +1,15 @@
 import { hash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import type { ExecutablePath } from '../../paths/executable-path.ts';
-import { NO_STATUS, type WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
-import { policyStatus } from '@runtime-enforcer/controller/status/merging/merge-status';
-import { readStoredStatus, toStatusObject } from '../stored-status.ts';
-import { advanceCursors, readCursors, type StoredCursors } from './violation-cursors.ts';
-import { isFull } from './violation-status.ts';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { NO_STATUS, type WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
+import { policyStatus } from './merge-status.ts';
+import { readStoredStatus, toStatusObject } from '@runtime-enforcer/api/status/stored-status';
+import {
+  advanceCursors,
+  readCursors,
+  type StoredCursors,
+} from '@runtime-enforcer/api/status/violations/violation-cursors';
+import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 
 const NOW = '2026-01-31T12:00:00.000Z';
 
