@@ -4,7 +4,7 @@
 
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { later } from '@runtime-enforcer/api/schema/timestamp';
-import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violations/violation-status';
+import type { ViolationLogEntry } from '../merging/violation-logs.ts';
 import { type Reflector, REFLECTOR_TIMINGS } from '@runtime-enforcer/kube/reflector';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { PendingEntry, Validation } from './pending-entries.ts';

@@ -3,7 +3,7 @@
 import { INVALID_POLICY } from '@runtime-enforcer/api/status/acceptance';
 import { acknowledge, type AcknowledgementRequest } from './acknowledgement.ts';
 import { setCondition, type Condition } from '@runtime-enforcer/api/resources/condition';
-import { withDisplaced } from '@runtime-enforcer/api/status/violations/displaced-violations';
+import { withDisplaced } from './displaced-violations.ts';
 import type { ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { withExcludedNodes } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
 import { withLostEvidence } from '@runtime-enforcer/api/status/violations/lost-evidence';
@@ -20,11 +20,9 @@ import type { RecentNodes } from '@runtime-enforcer/api/status/violations/violat
 import {
   boundedRecords,
   isAllowedNow,
-  markLateRecords,
-  mergeViolationLogs,
   roomForRecords,
-  type ViolationLogBatch,
 } from '@runtime-enforcer/api/status/violations/violation-status';
+import { markLateRecords, mergeViolationLogs, type ViolationLogBatch } from './violation-logs.ts';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   type AcknowledgedViolation,

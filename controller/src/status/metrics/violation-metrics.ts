@@ -8,8 +8,8 @@ import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ViolationAction } from '@runtime-enforcer/api/resources/violation';
 import type { DisplacedViolations } from '@runtime-enforcer/api/resources/workload-policy-status';
-import { recentlyDisplaced } from '@runtime-enforcer/api/status/violations/displaced-violations';
 import {
+  recentlyDisplaced,
   type AlertSeverity,
   isRecent,
   modeOf,

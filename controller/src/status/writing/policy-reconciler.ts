@@ -11,7 +11,7 @@ import { matchUsers } from '../merging/exec-sessions.ts';
 import { addLosses, toLoss } from '@runtime-enforcer/api/status/violations/lost-evidence';
 import { toPodNodes } from '@runtime-enforcer/api/status/nodes/pod-nodes';
 import { readCursors } from '@runtime-enforcer/api/status/violations/violation-cursors';
-import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violations/violation-status';
+import type { ViolationLogEntry } from '../merging/violation-logs.ts';
 import { policyStatus, type StatusInput, type StatusOutcome } from '../merging/merge-status.ts';
 import { readStoredStatus, toStatusObject } from '@runtime-enforcer/api/status/stored-status';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';

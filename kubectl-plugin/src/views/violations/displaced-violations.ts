@@ -1,5 +1,5 @@
 import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
-import { recentlyDisplaced } from '@runtime-enforcer/api/status/violations/displaced-violations';
+import { recentlyDisplaced } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { counted } from '../../output/named.ts';

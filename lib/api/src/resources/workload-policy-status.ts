@@ -194,7 +194,7 @@ export const workloadPolicyStatus = withDefaults(
       violations: list(violationRecord, { max: MAX_VIOLATION_RECORDS, key: ({ id }) => String(id) }),
       /**
        * Counts the alerts that cannot fire, because their violations were dropped when the list `violations` was full.
-       * See status/violations/displaced-violations.ts.
+       * See controller/src/status/merging/displaced-violations.ts.
        */
       displacedViolations: list(displacedViolations, { max: 2 }),
       /** For each workload, when a violation was last lost. See status/violations/lost-evidence.ts. */

@@ -12,7 +12,11 @@ import type { PolicyMode } from '../../resources/container-rules.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../../resources/exec-origin.ts';
 import { isPerRunKind, repositoryOfRecord, workloadOrPodOf } from '../../resources/pod-workload.ts';
 import { fileUseOf, isConditionReason, type ViolationRecord } from '../../resources/violation.ts';
-import type { AcknowledgedViolation } from '../../resources/workload-policy-status.ts';
+import type {
+  AcknowledgedViolation,
+  DisplacedViolations,
+  WorkloadPolicyStatus,
+} from '../../resources/workload-policy-status.ts';
 import { hasShellName, isMultiCall, isShell } from '../../shell/known-programs.ts';
 import { attributeExec, keepsRepeating } from './exec-attribution.ts';
 import { findAlarmSigns } from './violation-rank.ts';
@@ -422,4 +426,9 @@ function imageOfRun(record: ViolationFacts): string | undefined {
 
 function execKey(record: ViolationRecord): string {
   return JSON.stringify([record.podName, record.containerName, record.executablePath, fileUseOf(record)]);
+}
+
+/** Returns the entries of `status.displacedViolations` that are recent enough to raise an alert. */
+export function recentlyDisplaced(status: WorkloadPolicyStatus, nowMs: number): DisplacedViolations[] {
+  return (status.displacedViolations ?? []).filter((each) => isRecent(each, nowMs));
 }

@@ -1,9 +1,17 @@
 // Maintains `status.displacedViolations`, which counts the alerts that cannot fire because the status had no room for
 // their violations. The field is present only while it counts something.
-import type { ViolationRecord } from '../../resources/violation.ts';
-import type { DisplacedViolations, WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
-import { later } from '../../schema/timestamp.ts';
-import { alertKey, isRecent, severityOf } from './violation-alerts.ts';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type {
+  DisplacedViolations,
+  WorkloadPolicyStatus,
+} from '@runtime-enforcer/api/resources/workload-policy-status';
+import { later } from '@runtime-enforcer/api/schema/timestamp';
+import {
+  alertKey,
+  isRecent,
+  severityOf,
+  recentlyDisplaced,
+} from '@runtime-enforcer/api/status/violations/violation-alerts';
 
 /** How one update of a status changes its list of active violations. */
 interface RecordChanges {
@@ -11,11 +19,6 @@ interface RecordChanges {
   /** The violations that return to the status in this update, after an earlier update had removed them. */
   readonly resumed: readonly ViolationRecord[];
   readonly displaced: readonly ViolationRecord[];
-}
-
-/** Returns the entries of `status.displacedViolations` that are recent enough to raise an alert. */
-export function recentlyDisplaced(status: WorkloadPolicyStatus, nowMs: number): DisplacedViolations[] {
-  return (status.displacedViolations ?? []).filter((each) => isRecent(each, nowMs));
 }
 
 /**
