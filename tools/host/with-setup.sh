@@ -6,7 +6,7 @@
 # By default it prepares for the tests, which fetch QEMU, kernels and disks when they need them.
 #
 #   --cross        also installs the compiler for the other architecture
-#   --for npm      installs only the npm packages, and takes any Node 26 where the pinned one is missing, as on macOS
+#   --for npm      installs only the npm packages, and takes your Node where the pinned one is missing, as on macOS
 #   --for plugin   adds the tools for the plugin's archives, and compiles nothing
 #   --for release  adds the tools for images and host packages, and compiles only the agent
 #   --missing      prints the missing Debian packages, and changes nothing
@@ -149,7 +149,7 @@ has_needed_node() { [ "$purpose" = npm ] || [ -x node_modules/node/bin/node ]; }
 
 install_node_modules() {
   [ "$NODE_MODULES_STAMP" -nt package-lock.json ] && has_needed_node && return 0
-  command -v npm > /dev/null || fail "npm is missing" "install Node 26"
+  command -v npm > /dev/null || fail "npm is missing" "install Node 26.10 or later"
   step "installing npm packages"
   npm ci --include=optional --no-progress --loglevel=error > "$CACHE/npm.log" 2>&1 || {
     tail -n 20 "$CACHE/npm.log" >&2
@@ -207,7 +207,7 @@ install_node_modules
 export PATH="$PWD/node_modules/.bin:$PATH"
 case $purpose in
   npm)
-    node=$(node tools/release/npm/npm-hooks.mjs find-node) || fail "Node is too old" "install Node 26"
+    node=$(node tools/release/npm/npm-hooks.mjs find-node) || fail "Node is too old" "install Node 26.10 or later"
     PATH="${node%/*}:$PATH"
     ;;
   tests)

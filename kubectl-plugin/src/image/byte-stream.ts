@@ -3,7 +3,6 @@ import { pipeline } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { PluginError } from '../base/plugin-error.ts';
-import { splitZstdFrames } from './zstd-frames.ts';
 import { readStream } from '../base/input-file.ts';
 
 export type Bytes = AsyncIterable<Buffer>;
@@ -78,12 +77,9 @@ export async function* decompress(source: AsyncIterator<Buffer>): AsyncGenerator
     return;
   }
   const options = { chunkSize: CHUNK_BYTES };
-  const [input, decoder] =
-    compression === 'gzip'
-      ? [whole(), createGunzip(options)]
-      : [splitZstdFrames(whole()), createZstdDecompress(options)];
+  const decoder = compression === 'gzip' ? createGunzip(options) : createZstdDecompress(options);
   // The callback can ignore errors, because an error in either stream destroys the decoder, and is then thrown here.
-  yield* pipeline(input, decoder, () => undefined);
+  yield* pipeline(whole(), decoder, () => undefined);
 }
 
 /** Reads a stream to its end, and returns at most its first `limit` bytes. */

@@ -142,7 +142,7 @@ it('npm 12 packs a tarball that every npm installs', async () => {
   }
 
   expect(await createUser('old-node', 11, 24).run(`${install}; wpgen --help || echo "exit $?"`)).toMatch(
-    /needs Node 26 or later, but this is v24.*exit 1/s,
+    /needs Node 26\.10 or later, but this is v24.*exit 1/s,
   );
 });
 

@@ -4,8 +4,9 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
 import process from 'node:process';
+import manifest from '../../../package.json' with { type: 'json' };
 
-const NODE_MAJOR = 26;
+const [OLDEST_NODE = ''] = manifest.engines.node.split(' ');
 /**
  * The path of the pinned Node.js. It can be missing: the dependency is optional, because npm's Node packages for macOS
  * lack some versions.
@@ -23,8 +24,8 @@ function npm(...args) {
 /** Returns the path of the Node.js that runs the build scripts: the pinned Node, or else the one that runs this script. */
 function findBuildNode() {
   if (existsSync(PINNED_NODE)) return resolve(PINNED_NODE);
-  if (Number(process.versions.node.split('.')[0]) >= NODE_MAJOR) return process.execPath;
-  throw new Error(`runtime-enforcer needs Node ${NODE_MAJOR} or later, but this is ${process.version}`);
+  if (process.versions.node.localeCompare(OLDEST_NODE, 'en', { numeric: true }) >= 0) return process.execPath;
+  throw new Error(`runtime-enforcer needs Node ${OLDEST_NODE} or later, but this is ${process.version}`);
 }
 
 /** Builds the package for `npm pack` and for an installation from git or from a directory. */

@@ -10,7 +10,7 @@ import { bundleProgram } from '../bundle/program-bundle.ts';
 import { bundlePlugin } from '../plugin/bundle.ts';
 
 const OUTPUT = join(REPOSITORY, 'dist/npm');
-const NODE_MAJOR = Number(process.versions.node.split('.')[0]);
+const [OLDEST_MAJOR, OLDEST_MINOR] = manifest.engines.node.split('.');
 const NATIVE_SOURCES = ['bpf/{Makefile,*.c,*.h}', 'agent/native/{Makefile,src/*}'];
 /**
  * The Node-API headers that the addon needs. They are copied to a directory `headers`, because npm does not pack a
@@ -72,8 +72,9 @@ async function copyMatches(patterns: readonly string[], from: string, to: string
 async function writeCommand(name: keyof typeof manifest.bin, code: string): Promise<void> {
   const file = join(REPOSITORY, manifest.bin[name]);
   const text = `#!/usr/bin/env node
-if (parseInt(process.versions.node) < ${NODE_MAJOR}) {
-  console.error('error: runtime-enforcer needs Node ${NODE_MAJOR} or later, but this is ' + process.version);
+const [major, minor] = process.versions.node.split('.').map(Number);
+if (major < ${OLDEST_MAJOR} || (major === ${OLDEST_MAJOR} && minor < ${OLDEST_MINOR})) {
+  console.error('error: runtime-enforcer needs Node ${OLDEST_MAJOR}.${OLDEST_MINOR} or later, but this is ' + process.version);
   console.error('to fix it, upgrade Node');
   process.exit(1);
 }
