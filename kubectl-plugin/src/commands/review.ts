@@ -118,7 +118,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
     );
   else
     terminal.note(
-      prose`To print the proposal as a policy that you can commit to git: ${plugin`${toExportCommand(name, namespace)}`}`,
+      prose`To print the proposal as a policy that you can commit to git: ${toExportCommand(name, namespace)}`,
     );
   return exitCode;
 };

@@ -27,8 +27,7 @@ import { STATES, type WorkloadState } from '../model/workload-row.ts';
 import type { Column } from '../output/table.ts';
 import { hasNote } from '../model/workload-notes.ts';
 import { fitWorkloadTable } from '../views/workloads/workload-table.ts';
-import { listAbsentSteps, listWorkloadSteps } from '../plans/steps/listed-steps.ts';
-import { withSteps } from '../plans/protect/readiness-steps.ts';
+import { StepListing } from '../plans/steps/listed-steps.ts';
 import { fetchClusterPolicies, listReadiness } from '../forecast/listed-readiness.ts';
 import { HIDDEN_EVENTS_WARNING } from '../views/workloads/reading-notes.ts';
 import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/workloads/unlistable-workloads.ts';
@@ -76,9 +75,9 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
     .flatMap((facts) => {
       const managed = facts.policies.filter((each) => managerOf(each) === policy);
       const names = [policy, ...managed.map(({ metadata }) => metadata.name)];
-      const verdicts = withSteps(facts, listReadiness(facts, clusterPolicies));
-      const listed = listWorkloadSteps(facts, verdicts, selector);
-      if (showsAllMonitored) absent.push(...listAbsentSteps(facts, verdicts, listed));
+      const steps = new StepListing(facts, listReadiness(facts, clusterPolicies));
+      const listed = steps.list(selector);
+      if (showsAllMonitored) absent.push(...steps.listAbsent(listed));
       return withUnlistableNotes(listed, facts.policies, showsNote).filter(
         (row) => policy === undefined || row.policies.some(({ name }) => names.includes(name)),
       );

@@ -11,7 +11,7 @@ import { isProse, type Prose } from '../base/prose.ts';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
 import type { LeftoverExceptions } from '../model/deleted-namespaces.ts';
-import type { Replacement } from '../views/workloads/binding-step.ts';
+import type { Restart } from '../views/workloads/restart.ts';
 import type { WorkloadRow } from '../model/workload-row.ts';
 import type { ForecastDenial } from '../forecast/denial-forecast.ts';
 import type { NamedReadiness } from '../forecast/listed-readiness.ts';
@@ -120,7 +120,7 @@ export type Subject =
 
 /** The repair of replacing a workload's pods. `toPrintedFinding` always names its risk. */
 export interface PodReplacement {
-  readonly replacement: Replacement;
+  readonly replacement: Restart;
   readonly denial: NewPodDenial | undefined;
 }
 

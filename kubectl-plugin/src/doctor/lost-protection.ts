@@ -12,7 +12,6 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import { plugin } from '../base/command.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { listObjects } from '../cluster/objects.ts';
 import { CONTROLLER_REVISIONS, templatePolicy } from '../cluster/workloads.ts';
@@ -66,7 +65,7 @@ export function findLostProtection(policy: WorkloadPolicy, facts: ClusterFacts):
     severity: 'warning',
     subject: `WorkloadPolicy ${namespace}/${name}`,
     message: `${problem} If that is intended, delete the policy or switch it to monitor mode. ${remedy}`,
-    repair: plugin`${command}`,
+    repair: command,
   };
 }
 

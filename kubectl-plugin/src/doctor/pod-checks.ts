@@ -76,7 +76,7 @@ function repairWithoutPolicy(pod: PodAndState, { proposals, workloads }: Cluster
       object.metadata.namespace === namespace,
   );
   if (isProposed && owner !== undefined && findTool(owner.object) !== undefined)
-    return plugin`${toExportCommand(policyName, namespace)}`;
+    return toExportCommand(policyName, namespace);
   if (isProposed) return plugin`promote ${policyName} -n ${namespace}`;
   if (owner === undefined || templatePolicy(owner.object, owner.resource) === undefined)
     return kubectl`delete pod ${podName} -n ${namespace}`;

@@ -1,7 +1,6 @@
 // Turns a finding of `doctor` into text. The checks do not use this file, so none depends on another one's wording.
 import { formatProse, isProse, type Prose, prose } from '../base/prose.ts';
-import { kubectl, plugin } from '../base/command.ts';
-import { toWords } from '../plans/steps/step.ts';
+import { listCommands } from '../plans/steps/step.ts';
 import { describeInNewPod, toEvidenceStep } from '../plans/steps/suggestion.ts';
 import type { Cause, Finding, PodReplacement, Subject } from './facts.ts';
 
@@ -33,10 +32,9 @@ function formatSubject(subject: Subject): Prose {
 /** @param reason the message up to the comma in its last sentence, which says why new pods are needed */
 function adviseOnReplacement(reason: Prose, { replacement, denial }: PodReplacement): Cause {
   if (denial !== undefined) {
-    const words = toWords(toEvidenceStep(denial), denial.row);
     return {
       message: prose`${reason}, but ${describeInNewPod(denial)}. Check that program before you replace the pods:`,
-      repair: plugin`${words}`,
+      repair: listCommands(toEvidenceStep(denial), denial.row)[0],
     };
   }
   const { command, outage } = replacement;
@@ -44,5 +42,5 @@ function adviseOnReplacement(reason: Prose, { replacement, denial }: PodReplacem
     outage === undefined
       ? prose`${reason}, so replace the pods:`
       : prose`${reason}, but if you replace the pods, ${outage}. When you can accept that outage, run:`;
-  return { message, repair: kubectl`${command.slice(1)}`.short() };
+  return { message, repair: command.short() };
 }

@@ -177,7 +177,7 @@ function adviseOnBinding(problem: string, { resource, object }: KnownWorkload, p
   const workload = { operand: `${resource.singular}/${name}`, tool: findTool(object) };
   const { command, inGit } = findBindingStep(workload, { name: policy, namespace });
   const message = inGit === undefined ? problem : `${problem} ${toSentence(inGit)}`;
-  return { message, repair: plugin`${command}` };
+  return { message, repair: command };
 }
 
 /**

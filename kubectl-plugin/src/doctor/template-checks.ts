@@ -15,7 +15,8 @@ import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
 import { counted } from '../output/named.ts';
 import { StepRisks } from '../plans/steps/risks.ts';
-import { findReplacement, OPERATOR_LABEL_DANGER } from '../views/workloads/binding-step.ts';
+import { restartOf } from '../views/workloads/restart.ts';
+import { OPERATOR_LABEL_DANGER } from '../views/workloads/binding-step.ts';
 import { toWorkloadObject } from '../model/workload-pods.ts';
 import { describeWorkloads } from '../model/workload-rows.ts';
 import {
@@ -125,7 +126,7 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
       return [{ ...base, message: `${problem} ${remedy}` }];
     }
     const all = [...pods, ...(labelled.get(subject) ?? [])];
-    const replacement = findReplacement({ ...target, namespace }, { object, pods: all }, pods);
+    const replacement = restartOf({ ref: target, namespace, object, pods: all }, pods);
     if (replacement === undefined)
       return [{ ...base, message: `${problem} The workload's next pod will get the label.` }];
     const reason = `${problem} Only new pods get the policy label`;

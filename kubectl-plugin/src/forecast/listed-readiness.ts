@@ -32,8 +32,6 @@ export interface NamedReadiness {
   readonly isClusterPolicyMonitoring: boolean;
   readonly judged: WorkloadCheck;
   readonly readiness: ListedReadiness;
-  /** Set if `readiness.step` is the step of this other workload, which shares an image with the workload. */
-  readonly stepKey?: string;
   /** The workload's readiness under the namespace's policy, if `policy` is the copy of a cluster policy. */
   readonly underNamespacePolicy?: NamedReadiness;
 }

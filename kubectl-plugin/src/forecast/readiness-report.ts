@@ -1,12 +1,12 @@
 // This file has the wording with which `workloads`, `doctor` and the browser page say whether a workload is ready for
 // protect mode.
 import type { Readiness, ReadinessCause } from './readiness.ts';
-import type { ReadinessStep } from './readiness-step.ts';
 import { formatAge } from '../base/duration.ts';
 import type { PrintedMessage } from '../output/paragraphs.ts';
 
+/** The step of a workload that stays in monitor mode until it is ready, as `workloads -o json` prints it. */
 export interface ListedStep {
-  readonly kind: ReadinessStep['kind'];
+  readonly kind: 'round' | 'grant' | 'restart' | 'start' | 'check' | 'date' | 'protect';
   readonly advice: readonly PrintedMessage[];
 }
 

@@ -1,5 +1,6 @@
 // The verdict and the step, as tables. Times are days: the rules begin on day 10, and a round with 7d runs on day 30.
 import { describe, expect, it } from 'vitest';
+import { kubectl } from '../base/command.ts';
 import { isSuspectedAttack } from '../advice/suspected-attacks.ts';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { NO_STATUS, type WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
@@ -8,7 +9,8 @@ import { EvidenceGaps } from '../evidence/evidence-gaps.ts';
 import type { KnownExec } from './denials.ts';
 import type { ObservedPod, PodProblem, WorkloadHistory } from '../evidence/observation.ts';
 import { checkReadiness, type ObservedWorkload } from './readiness.ts';
-import { chooseStep } from './readiness-step.ts';
+import { LISTED_KINDS } from '../plans/steps/listed-steps.ts';
+import { chooseStep } from '../plans/steps/waiting-choice.ts';
 
 interface Scene extends Partial<ObservedWorkload<KnownExec>> {
   readonly status?: Partial<WorkloadPolicyStatus>;
@@ -121,12 +123,16 @@ function judge(scene: Scene) {
     kind: workload.workload.kind,
     naming: workload.naming,
     isAcknowledged: scene.isAcknowledged === true,
-    hasGrant: () => scene.hasGrant === true,
-    ...times,
+    adviseOnAllowing: () => (scene.hasGrant === true ? [{ text: 'To allow it:' }] : []),
+    restart: { command: kubectl`rollout restart`, outage: undefined },
+    policy,
+    exceptions: [],
+    readyAfter: { text: '', ms: times.leastObservedMs },
+    nowMs: times.nowMs,
   });
-  const words = Object.values<string | number>(step).map((each) =>
-    typeof each === 'number' ? each / day(1) : each,
-  );
+  const words: (string | number)[] = [LISTED_KINDS[step.kind]];
+  if ('cause' in step) words.push(step.cause);
+  if (step.kind === 'waitUntil') words.push(step.atMs / day(1), step.awaits);
   return { ...readiness, cause: readiness.obstacle?.cause ?? readiness.verdict, step: words.join(' ') };
 }
 

@@ -299,14 +299,13 @@ function describeNextStep(
     return [`Next, create the workload again with the pod label ${POLICY_LABEL}=${metadata.name}.`];
   const operand = `${workload.kind.toLowerCase()}/${workload.name}`;
   const { command, inGit } = findBindingStep({ operand, tool }, metadata);
-  const typed = plugin`${command}`;
-  if (inGit === undefined) return [prose`Next, bind the workload: ${typed}`];
+  if (inGit === undefined) return [prose`Next, bind the workload: ${command}`];
   const { name, namespace } = metadata;
   const handover = toHandoverCommand({ metadata: { name, namespace } });
   return [
     `${inGit}.`,
     prose`After the first sync, hand the policy over, so that a container or a setting that you remove in git is also removed in the cluster: ${handover}`,
-    prose`Next, print the policy: ${typed}`,
+    prose`Next, print the policy: ${command}`,
   ];
 }
 

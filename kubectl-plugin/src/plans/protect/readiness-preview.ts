@@ -23,7 +23,7 @@ import { clusterWords } from './namespace-policy.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 import type { ReadyAfter, StillMonitored } from './gradual-protection.ts';
 import { adviseOnBulkAllow, ReadinessAdvice } from './readiness-advice.ts';
-import { type WaitingStep, describeStep, type StepContext } from './readiness-steps.ts';
+import { type AdvisedStep, describeStep, type StepContext } from '../steps/waiting-advice.ts';
 import { findFirstCommand, findAllowCommand, type TaskContext } from './workload-tasks.ts';
 
 /**
@@ -104,7 +104,7 @@ export function previewReadiness(
       details: [...lines, ...printed.format(advice, group)].map(indentLine),
     });
   }
-  if ([...steps].some(([{ waiting }, { kind }]) => kind === 'protect' && waiting.length === 0))
+  if ([...steps].some(([{ waiting }, { step }]) => step.kind === 'protectAnyway' && waiting.length === 0))
     notes.push(
       'First switch the whole policy to protect mode, with the command that you are running now. Only then can a "policy protect" command from above protect a single workload.',
     );
@@ -119,8 +119,8 @@ export function previewReadiness(
 function listSteps(
   unready: readonly PreviewedWorkload[],
   round: PreviewedRound | undefined,
-): Map<PreviewedWorkload, WaitingStep> {
-  const steps = new Map<PreviewedWorkload, WaitingStep>();
+): Map<PreviewedWorkload, AdvisedStep> {
+  const steps = new Map<PreviewedWorkload, AdvisedStep>();
   if (round === undefined) return steps;
   for (const [target, own] of Map.groupBy(unready, (each) => each.target)) {
     const granting = createGrants(target);
@@ -145,7 +145,7 @@ function createGrants({ namespace, policy: planned }: PreviewTarget): Pick<StepC
  */
 function describeGroup(
   group: readonly PreviewedWorkload[],
-  steps: ReadonlyMap<PreviewedWorkload, WaitingStep>,
+  steps: ReadonlyMap<PreviewedWorkload, AdvisedStep>,
   context: TaskContext,
   printed: PrintedCommands,
 ): Line[] {

@@ -1,7 +1,7 @@
 // Builds the plan of `protect workloads` and `unprotect workloads`. workload-steps.ts decides what to do with each
 // workload. This file shows those steps in one table, and runs them in batches.
 import { plugin } from '../../base/command.ts';
-import { prose, type Prose } from '../../base/prose.ts';
+import { formatProse, prose, type Prose } from '../../base/prose.ts';
 import { restrictPolicy } from '../../review/policy-restriction.ts';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -176,7 +176,8 @@ export function planWorkloads(
 
 function suggestNextStep({ workload, step: { next } }: Entry<ManualStep>): string {
   if (next === undefined) return '';
-  return toSuggestion(next, workload.stepRisks.find(next, workload), workload.row).nextStep;
+  const { command } = toSuggestion(next, workload.stepRisks.find(next, workload), workload.row);
+  return formatProse(command?.short() ?? '');
 }
 
 const NAME_COLUMNS: readonly Column<Entry<unknown>>[] = [

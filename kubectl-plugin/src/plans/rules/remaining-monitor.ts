@@ -29,7 +29,7 @@ import { fetchCheckedContainers, findCovered } from '../../model/exception-cover
 import { readOrigins } from '../../model/lasting-scope.ts';
 import type { Shortfall } from '../plan.ts';
 import { clusterWords } from '../protect/namespace-policy.ts';
-import { toProtectWords } from '../protect/readiness-steps.ts';
+import { toProtectCommand } from '../steps/step.ts';
 import type { ChangedPolicy } from './exception-notes.ts';
 import type { RuleSource } from './rule-source.ts';
 
@@ -106,11 +106,11 @@ function listCauses(source: RuleSource, after: ChangedPolicy, subject: RuleSubje
   if (isOfCluster) return [...causes, ...describeClusterMode(source, container)];
   const ownMode = rulesOf(policy.spec, container)?.mode;
   if (ownMode === undefined && policy.spec.mode === 'monitor')
-    causes.push({ text: WHOLE_POLICY, commands: [protectCommand(policy, {})] });
+    causes.push({ text: WHOLE_POLICY, commands: [toProtectCommand(policy, {})] });
   if (ownMode === 'monitor' && policy.spec.rulesByContainer.has(container))
     causes.push({
       text: `The rules of container ${container} set monitor mode. To switch that container to protect mode in all workloads of the policy:`,
-      commands: [protectCommand(policy, { container })],
+      commands: [toProtectCommand(policy, { container })],
     });
   else if (ownMode === 'monitor')
     causes.push({
@@ -146,12 +146,8 @@ function findEndingCommand(policy: WorkloadPolicy, exception: PolicyException): 
   if (isClusterPause(exception)) return plugin`unprotect ${clusterWords(managerOf(policy) ?? '')} --for 0`;
   if (namespace === undefined) return undefined;
   if (until === undefined)
-    return (workload ?? image) === undefined ? undefined : protectCommand(policy, exception);
+    return (workload ?? image) === undefined ? undefined : toProtectCommand(policy, exception);
   if (!isTemporaryMonitor(exception) || (image ?? container) !== undefined) return undefined;
   if (workload !== undefined) return monitorCommand(policyOperand(policy), namespace, workload, '0');
   return plugin`unprotect namespace ${namespace} --for 0`;
-}
-
-function protectCommand(policy: WorkloadPolicy, scope: ExceptionScope): Command {
-  return plugin`${toProtectWords(policy, scope)}`;
 }

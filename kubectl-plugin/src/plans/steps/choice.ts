@@ -2,11 +2,10 @@
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { needsRestart } from '../../forecast/readiness-step.ts';
-import { findReplacement } from '../../views/workloads/binding-step.ts';
+import { findNeededRestart, toWaitingFacts } from './waiting-choice.ts';
+import { restartOf } from '../../views/workloads/restart.ts';
 import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
 import type { WorkloadDetails } from '../../model/workload-rows.ts';
-import { findRestart, toWaitingFacts } from '../protect/readiness-steps.ts';
 import {
   findBinding,
   findCauseStep,
@@ -33,8 +32,8 @@ export function chooseNextStep(workload: WorkloadDetails, facts: ChoiceFacts): S
   if (state === 'notEnforceable' || state === 'unknown') return findCauseStep(workload);
   const missed = findMissedPods(workload);
   if (missed !== undefined && missed.length > 0) {
-    const replacement = findReplacement(row, workload, missed);
-    return replacement && { kind: 'restart', ...replacement };
+    const restart = restartOf({ ...workload, namespace: row.namespace }, missed);
+    return restart && { kind: 'restart', ...restart };
   }
   if (violations !== 0) return { kind: 'violations' };
   if (verdict?.readiness.isWaiting === true)
@@ -61,9 +60,7 @@ export function chooseGradualStep(policy: WorkloadPolicy, verdict: NamedReadines
   const { judged, readiness } = verdict;
   if (readiness.verdict === 'ready' && judged.observedMs >= USUAL_READY_AFTER.ms)
     return { kind: 'readyAfter', policy };
-  if (!needsRestart(judged, toWaitingFacts(judged, USUAL_READY_AFTER))) return undefined;
-  const restart = findRestart(judged);
-  return restart && { kind: 'restart', ...restart, readyFor: policy };
+  return findNeededRestart(judged, toWaitingFacts(judged, policy, USUAL_READY_AFTER));
 }
 
 /** Returns the step that gives a workload its own policy in `mode`, unless it has one or no command helps. */

@@ -1,13 +1,10 @@
 // Builds the list of workloads that the command `workloads` and the browser page show, each with its next step.
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
-import { plugin } from '../../base/command.ts';
 import { formatProse } from '../../base/prose.ts';
-import { withoutPluginName } from '../../base/programs.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import type { AbsentWorkload } from '../../forecast/absent-workloads.ts';
-import { formatStep, type ListedReadiness, type ListedStep } from '../../forecast/readiness-report.ts';
-import { formatClusterCommand } from '../../output/shell-word.ts';
+import { formatStep, type ListedStep } from '../../forecast/readiness-report.ts';
 import { formatNotes, hasNote } from '../../model/workload-notes.ts';
 import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
 import { describeCommit } from '../../views/workloads/binding-step.ts';
@@ -18,92 +15,146 @@ import {
   type WorkloadDetails,
   workloadOfViolation,
 } from '../../model/workload-rows.ts';
-import { findRestart } from '../protect/readiness-steps.ts';
+import { type AdvisedStep, findWaitingSteps } from './waiting-advice.ts';
 import { isSelected } from '../protect/workload-steps.ts';
+import { toPrintedMessage } from '../../output/paragraphs.ts';
+import type { WaitingStep } from './waiting-choice.ts';
+import { toWorkloadKey } from '../../model/workload.ts';
 import { chooseGradualStep, chooseNextStep } from './choice.ts';
-import { StepRisks, underNamespacePolicy } from './risks.ts';
-import { type Step, toReadyAfterWords, toWords } from './step.ts';
+import { type Risk, StepRisks, underNamespacePolicy } from './risks.ts';
+import { listCommands, type Step } from './step.ts';
 import { describeInNewPod, type Suggestion, toEvidenceStep, toSuggestion } from './suggestion.ts';
 import type { Namespace } from '../../model/namespace.ts';
 
-/** The workloads of one namespace, and what is needed to check their steps. */
-interface Listing {
-  readonly workloads: readonly WorkloadDetails[];
-  readonly verdicts: readonly NamedReadiness[];
-  readonly risks: StepRisks;
-}
+/** The names of the steps in the field `readiness.step.kind` of `workloads -o json`. */
+export const LISTED_KINDS: Readonly<Record<WaitingStep['kind'], ListedStep['kind']>> = {
+  readyAfter: 'round',
+  allow: 'grant',
+  restart: 'restart',
+  awaitRollout: 'restart',
+  awaitStart: 'start',
+  doctor: 'check',
+  waitUntil: 'date',
+  protectAnyway: 'protect',
+};
 
-/** Lists the workloads of a namespace by name, each with its number of violations and the command to run next. */
-export function listWorkloadSteps(
-  facts: Namespace,
-  verdicts: readonly NamedReadiness[],
-  selector?: LabelSelector,
-): readonly AdvisedWorkload[] {
-  const violationsOf = Map.groupBy(distinctViolations(facts.policies), ({ record }) =>
-    workloadOfViolation(record),
-  );
-  const verdictsByKey = new Map(verdicts.map((each) => [each.key, each]));
-  const listing = createListing(facts, verdicts);
-  return listing.workloads
-    .filter((each) => isSelected(each, selector))
-    .map((workload) => {
-      const { key, row, policies } = workload;
-      const isUnreadable = policies.some((each) => statusErrorOf(each) !== undefined);
-      const violations = isUnreadable ? null : (violationsOf.get(key)?.length ?? 0);
-      const verdict = verdictsByKey.get(key);
-      const step = chooseNextStep(workload, { violations, verdict, policies: facts.policies });
-      const isReasonNoted =
-        verdict?.readiness.cause === 'unconfirmed' &&
-        verdict.judged.problem?.kind === 'startedUnchecked' &&
-        hasNote(workload, 'uncheckedStart');
-      const withNote = (last = '') => {
-        const notes = [...workload.notes, { text: describeNextCommit(step, workload) }, { text: last }];
-        return { ...row, note: formatNotes(notes), notes, violations, isReasonNoted };
-      };
-      if (verdict?.readiness.step !== undefined)
-        return { ...withNote(), ...adviseWaiting(verdict, verdict.readiness.step, listing) };
-      const { nextStep = '', note } = (step && suggest(step, workload, verdict, listing)) ?? {};
-      const listed = { ...withNote(note), nextStep, advice: '' };
-      return verdict === undefined ? listed : { ...listed, readiness: verdict.readiness };
+/** The workloads of one namespace, each with its next step as it is printed. */
+export class StepListing {
+  readonly #namespace: Namespace;
+  readonly #verdicts: readonly NamedReadiness[];
+  readonly #workloads: readonly WorkloadDetails[];
+  readonly #waiting: ReadonlyMap<NamedReadiness, AdvisedStep>;
+  readonly #risks: StepRisks;
+
+  constructor(namespace: Namespace, verdicts: readonly NamedReadiness[]) {
+    this.#namespace = namespace;
+    this.#verdicts = verdicts;
+    this.#workloads = describeWorkloads(namespace);
+    this.#waiting = findWaitingSteps(namespace, verdicts);
+    this.#risks = new StepRisks(namespace, this.#workloads, verdicts);
+  }
+
+  /** Lists the workloads by name, each with its number of violations and the command to run next. */
+  list(selector?: LabelSelector): readonly AdvisedWorkload[] {
+    const { policies } = this.#namespace;
+    const violationsOf = Map.groupBy(distinctViolations(policies), ({ record }) =>
+      workloadOfViolation(record),
+    );
+    const verdictsByKey = new Map(this.#verdicts.map((each) => [each.key, each]));
+    return this.#workloads
+      .filter((each) => isSelected(each, selector))
+      .map((workload) => {
+        const { key, row } = workload;
+        const isUnreadable = workload.policies.some((each) => statusErrorOf(each) !== undefined);
+        const violations = isUnreadable ? null : (violationsOf.get(key)?.length ?? 0);
+        const verdict = verdictsByKey.get(key);
+        const step = chooseNextStep(workload, { violations, verdict, policies });
+        const isReasonNoted =
+          verdict?.readiness.cause === 'unconfirmed' &&
+          verdict.judged.problem?.kind === 'startedUnchecked' &&
+          hasNote(workload, 'uncheckedStart');
+        const withNote = (last = '') => {
+          const notes = [...workload.notes, { text: describeNextCommit(step, workload) }, { text: last }];
+          return { ...row, note: formatNotes(notes), notes, violations, isReasonNoted };
+        };
+        const waiting = verdict && this.#adviseWaiting(verdict);
+        if (waiting !== undefined) return { ...withNote(), ...waiting };
+        const { command, note = '' } = (step && this.#suggest(step, workload, verdict)) ?? {};
+        const listed = {
+          ...withNote(formatProse(note)),
+          nextStep: formatProse(command?.short() ?? ''),
+          advice: '',
+        };
+        return verdict === undefined ? listed : { ...listed, readiness: verdict.readiness };
+      });
+  }
+
+  /**
+   * Lists the workloads that `protect --ready-after` keeps in monitor mode but that `rows` lacks, such as a finished
+   * Job. Each has the command to run next.
+   */
+  listAbsent(rows: readonly AdvisedWorkload[]): AbsentWorkload[] {
+    return listAbsentWorkloads(this.#verdicts, rows).map((verdict) => {
+      const { title, readiness } = verdict;
+      return { title, readiness, nextStep: '', advice: '', ...this.#adviseWaiting(verdict) };
     });
-}
+  }
 
-/**
- * Lists the workloads that `protect --ready-after` keeps in monitor mode but that `rows` lacks, such as a finished Job.
- * Each has the command to run next.
- */
-export function listAbsentSteps(
-  facts: Namespace,
-  verdicts: readonly NamedReadiness[],
-  rows: readonly AdvisedWorkload[],
-): AbsentWorkload[] {
-  const absent = listAbsentWorkloads(verdicts, rows);
-  if (absent.length === 0) return [];
-  const listing = createListing(facts, verdicts);
-  return absent.map((verdict) => {
-    const { title, readiness } = verdict;
-    if (readiness.step === undefined) return { title, readiness, nextStep: '', advice: '' };
-    return { title, ...adviseWaiting(verdict, readiness.step, listing) };
-  });
-}
+  #suggest(step: Step, workload: WorkloadDetails, verdict: NamedReadiness | undefined): Suggestion {
+    const risk = this.#risks.find(step, workload);
+    const policy = risk?.kind === 'denialAfterSwitch' || risk?.kind === 'notReady' ? risk.policy : undefined;
+    const own = verdict && underNamespacePolicy(verdict);
+    const gradual = policy?.spec.binding.allPods === true && own ? chooseGradualStep(policy, own) : undefined;
+    if (gradual === undefined) return toSuggestion(step, risk, workload.row);
+    return toSuggestion(gradual, this.#risks.find(gradual, workload), workload.row);
+  }
 
-function createListing(facts: Namespace, verdicts: readonly NamedReadiness[]): Listing {
-  const workloads = describeWorkloads(facts);
-  return { workloads, verdicts, risks: new StepRisks(facts, workloads, verdicts) };
-}
+  /**
+   * Returns the next step and its advice, if `protect --ready-after` has left the workload in monitor mode. If the step
+   * has no command, for example because only time must pass, NEXT STEP is a preview of `protect --ready-after`.
+   */
+  #adviseWaiting(verdict: NamedReadiness): Omit<AbsentWorkload, 'title'> | undefined {
+    const advised = this.#waiting.get(verdict);
+    if (advised === undefined) return undefined;
+    const { step, judged } = advised;
+    const subject = { ...judged.workload, namespace: judged.namespace };
+    const risk = this.#findWaitingRisk(advised, verdict);
+    const { command } = toSuggestion(step, risk, subject);
+    const [preview] = listCommands({ kind: 'readyAfter', policy: verdict.policy }, subject);
 
-function suggest(
-  step: Step,
-  workload: WorkloadDetails,
-  verdict: NamedReadiness | undefined,
-  { risks }: Listing,
-): Suggestion {
-  const risk = risks.find(step, workload);
-  const policy = risk?.kind === 'denialAfterSwitch' || risk?.kind === 'notReady' ? risk.policy : undefined;
-  const own = verdict && underNamespacePolicy(verdict);
-  const gradual = policy?.spec.binding.allPods === true && own ? chooseGradualStep(policy, own) : undefined;
-  if (gradual === undefined) return toSuggestion(step, risk, workload.row);
-  return toSuggestion(gradual, risks.find(gradual, workload), workload.row);
+    let { advice } = advised;
+    if (risk?.kind === 'denialInNewPod') {
+      const text = `The workload must start a new pod before it can become ready for protect mode, but ${describeInNewPod(risk.denial)}. Check that program before you restart the workload:`;
+      // The last message suggests the restart. An earlier message says that the advice is for another workload.
+      advice = [
+        ...advice.slice(0, -1),
+        { text, commands: listCommands(toEvidenceStep(risk.denial), subject) },
+      ];
+    }
+    const listed = { kind: LISTED_KINDS[step.kind], advice: advice.map((each) => toPrintedMessage(each)) };
+    const pointer = risk?.kind === 'unknown' ? 'run NEXT STEP without --dry-run' : 'see NEXT STEP';
+    const isReplaced = risk !== undefined && risk.kind !== 'unknown';
+    return {
+      nextStep: formatProse(
+        command?.short({ hasOptionsLast: isReplaced }) ?? preview?.with('--dry-run').short() ?? '',
+      ),
+      readiness: { ...verdict.readiness, step: listed },
+      // A restart with an outage is not in the column NEXT STEP, so the advice must show that command itself.
+      advice: risk?.kind === 'outage' ? formatStep(listed) : introduce(listed, pointer),
+    };
+  }
+
+  #findWaitingRisk({ step, judged }: AdvisedStep, verdict: NamedReadiness): Risk | undefined {
+    if (step.kind === 'restart') {
+      const key = toWorkloadKey(judged.workload);
+      return this.#risks.findForRestart(
+        step,
+        this.#workloads.find((each) => each.key === key),
+      );
+    }
+    const switchesCluster = step.kind === 'readyAfter' && verdict.isClusterPolicyMonitoring;
+    return switchesCluster || step.kind === 'protectAnyway' ? { kind: 'unknown' } : undefined;
+  }
 }
 
 function describeNextCommit(step: Step | undefined, { row, object, intended }: WorkloadDetails): string {
@@ -111,49 +162,8 @@ function describeNextCommit(step: Step | undefined, { row, object, intended }: W
   return describeCommit(object.tool, intended?.metadata.name ?? shortName(row.proposal ?? ''));
 }
 
-/**
- * Returns the next step for a workload that `protect --ready-after` has left in monitor mode. That is usually the first
- * command of `step`. If the advice has no command, for example because only time must pass, the next step is a preview
- * of `protect --ready-after`. The same preview replaces a restart with an outage.
- */
-function adviseWaiting(
-  verdict: NamedReadiness,
-  step: ListedStep,
-  { workloads, verdicts, risks }: Listing,
-): { nextStep: string; readiness: ListedReadiness; advice: string } {
-  const advise = (nextStep: string, advice = introduce(step), shown = step) => ({
-    nextStep,
-    readiness: { ...verdict.readiness, step: shown },
-    advice,
-  });
-  const preview = formatClusterCommand([...toReadyAfterWords(verdict.policy), '--dry-run']);
-  const [advised] = step.advice.flatMap(({ commands = [] }) => commands);
-  if (advised === undefined) return advise(preview);
-  const command = withoutPluginName(advised);
-  if (step.kind === 'protect' || (step.kind === 'round' && verdict.isClusterPolicyMonitoring))
-    return advise(`${command} --dry-run`, introduce(step, 'run NEXT STEP without --dry-run'));
-  if (step.kind !== 'restart') return advise(command);
-
-  const key = verdict.stepKey ?? verdict.key;
-  const restarted = workloads.find((each) => each.key === key);
-  const denial = restarted && risks.findInRestart(restarted);
-  if (restarted === undefined || denial === undefined) {
-    const { judged } = verdicts.find((each) => each.key === key) ?? verdict;
-    // A restart with an outage is not in the column NEXT STEP, so the advice must show that command itself.
-    return findRestart(judged)?.outage === undefined ? advise(command) : advise(preview, formatStep(step));
-  }
-  const words = toWords(toEvidenceStep(denial), restarted.row);
-  const warning = {
-    text: `The workload must start a new pod before it can become ready for protect mode, but ${describeInNewPod(denial)}. Check that program before you restart the workload:`,
-    commands: [formatProse(plugin`${words}`)],
-  };
-  // The last paragraph suggests the restart. An earlier paragraph says that the advice is for another workload.
-  const warned = { ...step, advice: [...step.advice.slice(0, -1), warning] };
-  return advise(formatClusterCommand(words), introduce(warned), warned);
-}
-
 /** Returns the sentences that lead up to the first command of the advice, with `pointer` in place of that command. */
-function introduce({ advice }: ListedStep, pointer = 'see NEXT STEP'): string {
+function introduce({ advice }: ListedStep, pointer: string): string {
   const last = advice.findIndex(({ commands }) => commands !== undefined);
   const texts = advice.slice(0, last + 1).map(({ text }) => text);
   const hasCommand = (advice[last]?.commands?.length ?? 0) > 0;

@@ -38,13 +38,7 @@ export class StepRisks {
 
   find(step: Step, workload: WorkloadDetails): Risk | undefined {
     const { own, intended } = workload;
-    if (step.kind === 'restart') {
-      // The plugin's commands warn of an outage and ask before they act, but kubectl does neither.
-      const { outage, readyFor } = step;
-      const denial = this.findInRestart(workload);
-      if (denial !== undefined) return { kind: 'denialInNewPod', denial };
-      return outage === undefined ? undefined : { kind: 'outage', outage, readyFor };
-    }
+    if (step.kind === 'restart') return this.findForRestart(step, workload);
     if (step.kind === 'bind' && step.tool === undefined) return this.#findInRollout(workload, step.policy);
     if (step.kind === 'switch' && step.mode === 'protect') return this.#findInSwitch(step.policy);
     if (step.kind === 'protect' && step.mode === 'protect') return this.#findInSwitch(own?.metadata.name);
@@ -53,6 +47,19 @@ export class StepRisks {
     if (step.kind === 'protectCluster') return { kind: 'unknown' };
     if (step.kind === 'readyAfter' && managerOf(step.policy) !== undefined) return { kind: 'unknown' };
     return undefined;
+  }
+
+  /**
+   * Checks a restart. The plugin's commands warn of an outage and ask before they act, but kubectl does neither.
+   * @param workload undefined for a workload that has no running pod
+   */
+  findForRestart(
+    { outage, readyFor }: Step & { kind: 'restart' },
+    workload: WorkloadDetails | undefined,
+  ): Risk | undefined {
+    const denial = workload && this.findInRestart(workload);
+    if (denial !== undefined) return { kind: 'denialInNewPod', denial };
+    return outage === undefined ? undefined : { kind: 'outage', outage, readyFor };
   }
 
   /** Returns a recorded exec that a policy would deny after a restart of the workload. */

@@ -1,21 +1,23 @@
-// Turns a step and its risk into the text of the column NEXT STEP. People and scripts run that column without reading
+// Turns a step and its risk into the command of the column NEXT STEP. People and scripts run that column without reading
 // anything else, so a step with a risk is replaced by a command that changes nothing.
-import { formatClusterCommand } from '../../output/shell-word.ts';
-import type { WorkloadRow } from '../../model/workload-row.ts';
+import type { Command } from '../../base/command.ts';
+import { type Prose, prose, withCommand } from '../../base/prose.ts';
 import type { ForecastDenial } from '../../forecast/denial-forecast.ts';
 import type { Risk } from './risks.ts';
-import { type Step, toWords } from './step.ts';
+import { listCommands, type Step, type StepSubject } from './step.ts';
 
 export interface Suggestion {
-  /** The command for the column NEXT STEP. */
-  readonly nextStep: string;
+  /** The first command of the step, or of the step that replaces it. A step that only waits has none. */
+  readonly command: Command | undefined;
   /** Says why the step was replaced, such as a recorded exec. It can quote a tenant's path. */
-  readonly note: string | undefined;
+  readonly note: Prose | undefined;
 }
 
-export function toSuggestion(step: Step, risk: Risk | undefined, row: WorkloadRow): Suggestion {
-  const format = (each: Step): string => formatClusterCommand(toWords(each, row));
-  const suggest = (each: Step, note?: string): Suggestion => ({ nextStep: format(each), note });
+export function toSuggestion(step: Step, risk: Risk | undefined, subject: StepSubject): Suggestion {
+  const suggest = (each: Step, note?: Prose): Suggestion => ({
+    command: listCommands(each, subject)[0],
+    note,
+  });
   const preview: Step = { kind: 'preview', of: step };
   if (risk === undefined) return suggest(step);
   switch (risk.kind) {
@@ -23,12 +25,15 @@ export function toSuggestion(step: Step, risk: Risk | undefined, row: WorkloadRo
       return suggest(preview);
     case 'outage': {
       const { outage, readyFor: policy } = risk;
-      const warning = `but ${outage}. When you can accept that outage, run: ${format(step)}`;
+      const warning = withCommand(
+        `but ${outage}. When you can accept that outage, run:`,
+        suggest(step).command?.short(),
+      );
       if (policy === undefined)
-        return suggest({ kind: 'notes' }, `only a new pod gets the policy label, ${warning}`);
+        return suggest({ kind: 'notes' }, prose`only a new pod gets the policy label, ${warning}`);
       return suggest(
         { kind: 'preview', of: { kind: 'readyAfter', policy } },
-        `the workload must start a new pod to become ready for protect mode, ${warning}`,
+        prose`the workload must start a new pod to become ready for protect mode, ${warning}`,
       );
     }
     case 'denialInNewPod':

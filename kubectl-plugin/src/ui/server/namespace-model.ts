@@ -12,12 +12,11 @@ import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { type CheckedContainers, listCheckedContainers } from '../../model/exception-coverage.ts';
 import { isFinished } from '../../base/kube-types.ts';
-import { withSteps } from '../../plans/protect/readiness-steps.ts';
 import { listReadiness } from '../../forecast/listed-readiness.ts';
 import { withUnlistableNotes } from '../../views/workloads/unlistable-workloads.ts';
 import { countPodsByPolicy } from '../../model/pod-protection.ts';
 import { describeAbsentWorkload } from '../../forecast/absent-workloads.ts';
-import { listAbsentSteps, listWorkloadSteps } from '../../plans/steps/listed-steps.ts';
+import { StepListing } from '../../plans/steps/listed-steps.ts';
 import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
 import { STATES, type WorkloadRow, type WorkloadState } from '../../model/workload-row.ts';
 import { groupViolations } from './violation-groups.ts';
@@ -55,19 +54,17 @@ export interface TemporaryMonitor {
 export type NamespaceModel = Readonly<ReturnType<typeof toNamespaceModel>>;
 
 export function toNamespaceModel(contents: Namespace, clusterPolicies: readonly ClusterWorkloadPolicy[]) {
-  const verdicts = withSteps(contents, listReadiness(contents, clusterPolicies));
+  const steps = new StepListing(contents, listReadiness(contents, clusterPolicies));
   const { policies } = contents;
   const { agentNodes, installedNodes } = contents.agents;
   const pods = contents.pods?.filter((pod) => !isFinished(pod)) ?? [];
   const { clusterWide, namespaceWide, namespaceDefault } = summarizePolicies(policies);
   const managedBy = clusterWide && managerOf(clusterWide);
-  const rows = withUnlistableNotes(listWorkloadSteps(contents, verdicts), policies).map(
-    (row): ShownWorkload => ({
-      ...row,
-      managedBy,
-      openings: row.openUntil === undefined ? [] : findOpenings(policies, row),
-    }),
-  );
+  const rows = withUnlistableNotes(steps.list(), policies).map((row): ShownWorkload => ({
+    ...row,
+    managedBy,
+    openings: row.openUntil === undefined ? [] : findOpenings(policies, row),
+  }));
   const judged = contents.statesOf(pods);
   // Find the nodes that run pods but have no ready agent. A node may have been excluded from the agent's DaemonSet on
   // purpose, so report it only if it has an agent pod, or if a pod's enforcement there is not confirmed.
@@ -88,7 +85,7 @@ export function toNamespaceModel(contents: Namespace, clusterPolicies: readonly 
     unreadable: contents.unreadable,
     outage: contents.agents.outage,
     rows,
-    absentWaiting: listAbsentSteps(contents, verdicts, rows).map(describeAbsentWorkload),
+    absentWaiting: steps.listAbsent(rows).map(describeAbsentWorkload),
     counts: countStates(rows),
     /**
      * The policies that apply to a pod even if its label does not name them: the cluster policy, and the namespace's
