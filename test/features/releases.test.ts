@@ -10,11 +10,11 @@ import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { policyOf } from '../../kubectl-plugin/src/cluster/objects.ts';
 import { groupViolations } from '../../kubectl-plugin/src/ui/server/violation-groups.ts';
-import { adviseNow } from '../../kubectl-plugin/src/views/advice/violation-remedies.ts';
 import { REPOSITORY } from '../../tools/host/repository.ts';
 import { documentBlocks } from '../harness/checks/document-blocks.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
+import { adviseNow } from '../../kubectl-plugin/src/advice/present-advice.ts';
 
 const SHELL = '/usr/bin/dash';
 const GUIDE = readGuide('update-an-image.md');

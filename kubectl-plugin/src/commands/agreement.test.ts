@@ -28,7 +28,7 @@ import { ACTION_NAMES } from '../views/words.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import { BASE_FILES, exampleTemplate, writeImage, writeManifests } from '../testing/image-example.ts';
 import { listAllowCommands } from '../views/advice/next-steps.ts';
-import { adviseNow } from '../views/advice/violation-remedies.ts';
+import { adviseNow } from '../advice/present-advice.ts';
 
 const SEEDS = Number(process.env['SEEDS'] ?? 25);
 const NODE = { name: 'node-1', hasReadyAgent: true };

@@ -62,7 +62,7 @@ import {
   type StoredAdvice,
   toBranches,
 } from '../views/advice/next-steps.ts';
-import { describeDebugAccess, adviseNow } from '../views/advice/violation-remedies.ts';
+import { describeDebugAccess } from '../views/advice/violation-remedies.ts';
 import { findWorkloadPod, resolveWorkload } from '../model/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
 import { withImageReasons } from '../model/lasting-scope.ts';
@@ -70,7 +70,11 @@ import { printLine, type Terminal } from '../base/terminal.ts';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
 import type { Advice } from '../advice/adviser.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
-import { adviseOnReleases, withoutRecording } from '../views/advice/release-steps.ts';
+import { adviseOnRelease, withoutRecording } from '../views/advice/release-steps.ts';
+import { adviseNow } from '../advice/present-advice.ts';
+import { findDeniedReleases } from '../model/release-history.ts';
+import { parseUncheckedStart } from '@runtime-enforcer/api/resources/container-event';
+import { PODS_AND_OBJECTS, readNamespace } from '../model/namespace-reader.ts';
 
 /**
  * Matches the paths of memory files and deleted files, such as `/memfd:x` and `/tmp/x (deleted)`. A violation can have
@@ -153,7 +157,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   const response = isViolation ? await findNextSteps(connection, exec, verdict) : NOTHING_TO_DO;
   const undenied = [
     ...describeFoundRunning(exec, verdict.resolvedPath),
-    ...(await describeGaps(connection, exec, found.pod, events)),
+    ...describeGaps(await listAskedPods(connection, exec, found.pod, events), exec.container, events),
   ];
   const explanation = { exec, verdict, undenied, ...response };
   for (const line of describeRecentlyDisplaced(verdict.basis.objecting, exec.nowMs)) note(`warning: ${line}`);
@@ -221,6 +225,19 @@ async function readExec(
   return { exec, events };
 }
 
+/** Returns the pod, or all pods of the workload that the user has named if any container has started unchecked. */
+async function listAskedPods(
+  { reader, namespace }: Connection,
+  { workload }: ExecQuery,
+  pod: Pod,
+  events: readonly ContainerEvent[] = [],
+): Promise<readonly Pod[]> {
+  if (workload === undefined || events.every((event) => parseUncheckedStart(event) === undefined))
+    return [pod];
+  const listed = await readNamespace(reader, namespace, PODS_AND_OBJECTS);
+  return listed.pods === undefined ? [pod] : listed.workload(workload).allPods;
+}
+
 function volumeOf({ spec, status }: Pod, container: string, path: string): PodVolume | undefined {
   const mount = mountOf(spec, container, path);
   if (mount === undefined) return undefined;
@@ -263,12 +280,12 @@ async function findNextSteps(
   const records = await withImageReasons(reader, namespace, evidence?.records ?? []);
   const storedSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, records));
   // If the command of a denied shell is unknown, `nextSteps` suggests recording the arguments of violations. Only in
-  // that case does `adviseOnReleases` look for a better suggestion. If the denials began with a new version of the
+  // that case does `findDeniedReleases` look for a better suggestion. If the denials began with a new version of the
   // workload, it can suggest monitor mode, so that recording the commands needs no further failed rollout.
   const isUnknown = nextSteps.some(({ options }) => options.some(({ kind }) => kind === 'record'));
   return {
     storedSteps,
-    releaseSteps: isUnknown ? await adviseOnReleases(reader, storedSteps) : [],
+    releaseSteps: isUnknown ? (await findDeniedReleases(reader, storedSteps)).flatMap(adviseOnRelease) : [],
     evidence,
     pods: evidence && (await listPodsByName(reader, namespace)),
     nextSteps,

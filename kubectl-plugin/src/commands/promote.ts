@@ -7,7 +7,7 @@ import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { createWriteCommand, PROMOTING, isConfirmed } from '../plans/apply-plan.ts';
 import { planPromotion, type Promotion } from '../plans/proposals/promotion.ts';
 import { compareWithDraft } from '../plans/proposals/proposal-draft.ts';
-import { planAmendments } from '../views/proposals/proposal-findings.ts';
+import { planAmendments } from '../plans/proposals/amendments.ts';
 
 /** Parses the options that `promote` and `export --proposals` share, such as `--mode` and `--restrict`. */
 export function readPromotion(terminal: Terminal, options: CommandOptions): Omit<Promotion, 'name'> {

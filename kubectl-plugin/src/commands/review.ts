@@ -30,14 +30,10 @@ import { formatTable, type Column } from '../output/table.ts';
 import { compareWithDraft } from '../plans/proposals/proposal-draft.ts';
 import { toExportCommand } from '../views/workloads/binding-step.ts';
 import { treeNotes, restrictionNotes } from '../review/proposal-conditions.ts';
-import {
-  coverageNotes,
-  dangerNotes,
-  hasVaried,
-  planAmendments,
-} from '../views/proposals/proposal-findings.ts';
+import { coverageNotes, dangerNotes, hasVaried } from '../views/proposals/proposal-findings.ts';
 import type { PodSpec } from '../base/kube-types.ts';
 import type { Terminal } from '../base/terminal.ts';
+import { planAmendments } from '../plans/proposals/amendments.ts';
 
 /** A proposal, and everything that its review has found. */
 interface Review extends ProposalReview {

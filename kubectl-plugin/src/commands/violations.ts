@@ -22,7 +22,7 @@ import { findAgents, parsePolicies } from '../model/protection-facts.ts';
 import { joinShellCommands } from '../views/violations/command-rows.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 import { readViolationFilter, type ViolationFilter } from '../model/violation-filter.ts';
-import { describeNextSteps } from '../views/advice/violation-list-steps.ts';
+import { describeNextSteps } from './violation-advice.ts';
 import { violationColumns, type ViolationRow } from '../views/violations/violation-table.ts';
 import { findPolicies, listPolicyCopies } from '../cluster/policy-lookup.ts';
 

@@ -30,7 +30,7 @@ import { fitWorkloadTable } from '../views/workloads/workload-table.ts';
 import { StepListing } from '../plans/steps/listed-steps.ts';
 import { fetchClusterPolicies, listReadiness } from '../forecast/listed-readiness.ts';
 import { HIDDEN_EVENTS_WARNING } from '../views/workloads/reading-notes.ts';
-import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/workloads/unlistable-workloads.ts';
+import { UNLISTABLE_NOTE, withUnlistableNotes } from '../forecast/unlistable-workloads.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 import { EVERYTHING, readNamespaces } from '../model/namespace-reader.ts';
 

@@ -7,7 +7,7 @@ import { kubectl } from '../base/command.ts';
 import { labelsOf, type Pod, type PodTemplate } from '../base/kube-types.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templateOf } from '../cluster/workloads.ts';
-import { describeMissedContainers } from '../views/workloads/missed-containers.ts';
+import { describeMissedContainers } from '../model/missed-containers.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf, toSentence } from './facts.ts';
 import { findAutoBound, isActiveAndUnowned } from './template-checks.ts';
 

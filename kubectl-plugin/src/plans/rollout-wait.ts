@@ -13,7 +13,7 @@ import { ignoreForbidden, listObjects, objectAt, PODS } from '../cluster/objects
 import { templatePolicy, type WorkloadName, type WorkloadResource } from '../cluster/workloads.ts';
 import { shortList } from '../output/named.ts';
 import { hasRollouts, progressOf } from '../model/rollout-progress.ts';
-import { findStall } from '../views/workloads/stalled-rollout.ts';
+import { findStall } from './stalled-rollout.ts';
 import type { Progress, Wait } from './plan.ts';
 import { UNDONE_REMEDY } from './waits.ts';
 import { Namespace } from '../model/namespace.ts';

@@ -49,11 +49,12 @@ import {
 import { readProposalWorkload } from '../../cluster/proposal-workload.ts';
 import { counted, named } from '../../output/named.ts';
 import { findBindingStep, OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
-import { type Amendments, coverageNotes, hasVaried } from '../../views/proposals/proposal-findings.ts';
+import { coverageNotes, hasVaried } from '../../views/proposals/proposal-findings.ts';
 import { findUnusualPaths } from '../../review/unusual-paths.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import { refuseUnseenStart } from '../rules/entrypoint-refusal.ts';
 import type { Note } from '../../base/terminal.ts';
+import type { Amendments } from './amendments.ts';
 
 /**
  * When a promotion is repeated, the proposal still shows the error of the previous attempt. The command ignores that

@@ -7,7 +7,7 @@ import type { PodSpec } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Terminal } from '../../base/terminal.ts';
 import type { CommandOptions } from '../../cluster/command-context.ts';
-import type { DraftAddition } from '../../views/proposals/proposal-findings.ts';
+import type { DraftAddition } from './amendments.ts';
 
 /**
  * Implements `--compare-draft` and `--add-draft`: analyzes the workload's images, and prints the programs that the

@@ -31,7 +31,7 @@ import {
 } from '../../cluster/workloads.ts';
 import { OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
 import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
-import { describeMissedContainers, predictContainers } from '../../views/workloads/missed-containers.ts';
+import { describeMissedContainers, predictContainers } from '../../model/missed-containers.ts';
 import { listPolicies } from '../../model/protection-facts.ts';
 import {
   ALL_PODS_STOP,
@@ -40,7 +40,7 @@ import {
   stopsAllPods,
   waitsForReadyPods,
 } from '../../model/rollout-progress.ts';
-import { warnOfUnreadyPods } from '../../views/workloads/stalled-rollout.ts';
+import { warnOfUnreadyPods } from '../stalled-rollout.ts';
 import { findKeeper } from '../../model/workload-pods.ts';
 import { CONTINUE, type PlanStep, type Plan, saying, toWarnings } from '../plan.ts';
 import { awaitPods, listOwnPods } from '../rollout-wait.ts';

@@ -12,13 +12,13 @@ import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { counted } from '../../output/named.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { type VolumeMount, volumeMounts } from '../../model/pod-volumes.ts';
-import { findUnlistable } from '../../views/advice/shell-suggestions.ts';
 import { workloadOfViolation } from '../../model/workload-rows.ts';
 import type { Note, Warning } from '../../base/terminal.ts';
 import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
 import { isChrootIntoHost } from '../../model/spec-starts.ts';
 import type { Namespace } from '../../model/namespace.ts';
+import { findUnlistable } from '../../advice/present-advice.ts';
 
 /** Matches a path or an image name that ends in Node.js or a launcher of it, such as `/usr/bin/npm` or `node:22`. */
 const NODE_NAME =

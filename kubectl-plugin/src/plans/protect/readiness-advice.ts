@@ -12,10 +12,11 @@ import { joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts'
 import { adviseOnToken } from '../../views/exceptions/left-commands.ts';
 import { listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
-import { adviseNow, settingsCommand } from '../../views/advice/violation-remedies.ts';
+import { settingsCommand } from '../../views/advice/violation-remedies.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { findAllowCommand, SHOWN_FILES } from './workload-tasks.ts';
 import type { Namespace } from '../../model/namespace.ts';
+import { adviseNow } from '../../advice/present-advice.ts';
 
 type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkException; step: Advice }>;
 

@@ -15,8 +15,7 @@ import type { Note } from '../../base/terminal.ts';
 import { type Paragraph, joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { findUnlistable, findUnlistableCredential } from '../../views/advice/shell-suggestions.ts';
-import { clusterRecordingCommand, rulesFor } from '../../views/advice/violation-remedies.ts';
+import { clusterRecordingCommand } from '../../views/advice/violation-remedies.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { groupsOf } from '../../base/groups.ts';
 import { clusterWords } from './namespace-policy.ts';
@@ -25,6 +24,7 @@ import type { ReadyAfter, StillMonitored } from './gradual-protection.ts';
 import { adviseOnBulkAllow, ReadinessAdvice } from './readiness-advice.ts';
 import { type AdvisedStep, describeStep, type StepContext } from '../steps/waiting-advice.ts';
 import { findFirstCommand, findAllowCommand, type TaskContext } from './workload-tasks.ts';
+import { findUnlistable, findUnlistableCredential, rulesFor } from '../../advice/present-advice.ts';
 
 /**
  * The heading above the workloads that are not ready for protect mode, for each cause. The caller appends a count, as

@@ -24,14 +24,10 @@ import type { Plan } from '../plan.ts';
 import { findNodeWorkloads, previewNodeErrors, type PreviewTarget } from './protection-preview.ts';
 import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
-import {
-  describeCovered,
-  describeSuggestions,
-  findShellSuggestions,
-  type ShellSuggestion,
-} from '../../views/advice/shell-suggestions.ts';
-import { rulesFor, settingsCommand } from '../../views/advice/violation-remedies.ts';
+import { describeCovered, describeSuggestions } from '../../views/advice/shell-suggestions.ts';
+import { settingsCommand } from '../../views/advice/violation-remedies.ts';
 import { type Namespace, refOfProposal } from '../../model/namespace.ts';
+import { findShellSuggestions, rulesFor, type ShellSuggestion } from '../../advice/present-advice.ts';
 
 const PLACE = 'preview of --restrict';
 

@@ -26,7 +26,7 @@ import {
 import { containerNames, parseWorkload, templatePolicy } from '../../cluster/workloads.ts';
 import { counted, shortList } from '../../output/named.ts';
 import { type Column, formatTable } from '../../output/table.ts';
-import { warnOfUnreadyPods } from '../../views/workloads/stalled-rollout.ts';
+import { warnOfUnreadyPods } from '../stalled-rollout.ts';
 import { describeWorkloads, type WorkloadDetails } from '../../model/workload-rows.ts';
 import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
 import { type Batch, CONTINUE, type Plan, type PlanStep, toWarnings, type Task } from '../plan.ts';

@@ -15,7 +15,7 @@ import { type LabelSelector, matchesLabels } from '@runtime-enforcer/kube/label-
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { shortList } from '../../output/named.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
-import { describeMissedContainers } from '../../views/workloads/missed-containers.ts';
+import { describeMissedContainers } from '../../model/missed-containers.ts';
 import { summarizeProposal } from '../../review/proposal-summary.ts';
 import type { WorkloadDetails } from '../../model/workload-rows.ts';
 import { containerNames } from '../../cluster/workloads.ts';

@@ -14,16 +14,12 @@ import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { adviseOnNeed, listAllowCommands } from '../../views/advice/next-steps.ts';
 import { type InitFilling, MAX_INIT_MOUNTS } from '../../model/pod-volumes.ts';
-import { explainCommand } from '../../views/advice/violation-list-steps.ts';
-import {
-  followsDefault,
-  settingsCommand,
-  adviseNow,
-  rulesFor,
-} from '../../views/advice/violation-remedies.ts';
+import { explainCommand, settingsCommand } from '../../views/advice/violation-remedies.ts';
 import { findFindings, type Finding } from '../../forecast/workload-findings.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
 import { listPoliciesAfter, type PreviewTarget } from './protection-preview.ts';
+import { followsDefault } from '../../rules/needs.ts';
+import { adviseNow, rulesFor } from '../../advice/present-advice.ts';
 
 /** The most files that the preview lists for one workload. Further files appear once these are resolved. */
 export const SHOWN_FILES = 10;

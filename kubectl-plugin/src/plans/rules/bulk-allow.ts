@@ -36,12 +36,13 @@ import { adviseOnRecording } from '../../views/advice/next-steps.ts';
 import { adviseOnAllNamespaces } from '../../views/advice/shared-entries.ts';
 import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
 import { describeReach, warnOfLeftCommands } from '../../views/exceptions/left-commands.ts';
-import { adviseNow, settingsCommand } from '../../views/advice/violation-remedies.ts';
+import { settingsCommand } from '../../views/advice/violation-remedies.ts';
 import { mayBeAttack, nameWorkload } from '../../views/advice/violation-summary.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { toIdCommand } from './policy-entries.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
+import { adviseNow } from '../../advice/present-advice.ts';
 
 const UNLISTED_COST =
   'this command may overlook a program that is not from the image, and an exception may not cover the next Job or the next version of a workload';

@@ -50,15 +50,10 @@ import { nameWorkload } from '../../views/advice/violation-summary.ts';
 import { listNeighbours } from '../../model/protection-facts.ts';
 import { withVolumeStates } from '../../model/volume-states.ts';
 import { isOfWorkload } from '../../model/workload-rows.ts';
-import { describeSuggestions, findShellSuggestions } from '../../views/advice/shell-suggestions.ts';
-import {
-  followsDefault,
-  fromViolationsCommand,
-  adviseNow,
-  type Need,
-  remedyCommand,
-  toChanges,
-} from '../../views/advice/violation-remedies.ts';
+import { describeSuggestions } from '../../views/advice/shell-suggestions.ts';
+import { fromViolationsCommand, remedyCommand } from '../../views/advice/violation-remedies.ts';
+import { followsDefault, type Need, toChanges } from '../../rules/needs.ts';
+import { adviseNow, findShellSuggestions } from '../../advice/present-advice.ts';
 
 const NO_RULE = 'no rule can allow it';
 const ALLOW_ANY_COMMAND = 'To allow the shell for every command, including an injected one:';

@@ -44,7 +44,7 @@ import { changeWarnings, editPolicy, type RuleChange } from '../../rules/rule-ed
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import { listCopyChanges, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
 import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
-import { followsDefault, remedyCommand } from '../../views/advice/violation-remedies.ts';
+import { remedyCommand } from '../../views/advice/violation-remedies.ts';
 import {
   type ChangedPolicy,
   describeCoverage,
@@ -59,6 +59,7 @@ import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { listCopies } from '../../model/protection-facts.ts';
+import { followsDefault } from '../../rules/needs.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
   ['allow', 'add'],

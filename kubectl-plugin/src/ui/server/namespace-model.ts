@@ -13,7 +13,7 @@ import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { type CheckedContainers, listCheckedContainers } from '../../model/exception-coverage.ts';
 import { isFinished } from '../../base/kube-types.ts';
 import { listReadiness } from '../../forecast/listed-readiness.ts';
-import { withUnlistableNotes } from '../../views/workloads/unlistable-workloads.ts';
+import { withUnlistableNotes } from '../../forecast/unlistable-workloads.ts';
 import { countPodsByPolicy } from '../../model/pod-protection.ts';
 import { describeAbsentWorkload } from '../../forecast/absent-workloads.ts';
 import { StepListing } from '../../plans/steps/listed-steps.ts';

@@ -31,9 +31,9 @@ import {
   type StoredAdvice,
   toBranches,
 } from '../../views/advice/next-steps.ts';
-import { adviseNow, rulesFor } from '../../views/advice/violation-remedies.ts';
-import { explainCommand } from '../../views/advice/violation-list-steps.ts';
 import { findBlockedWorkload } from '../../advice/unprepared-release.ts';
+import { adviseNow, rulesFor } from '../../advice/present-advice.ts';
+import { explainCommand } from '../../views/advice/violation-remedies.ts';
 
 /**
  * The violations of one kind of exec in all pods of a workload. One executable can have several groups, for example one

@@ -21,7 +21,8 @@ import {
 import { shortList } from '../../output/named.ts';
 import { groupsOf } from '../../base/groups.ts';
 import { adviseOnAttack, type NamespacePods } from './attack-response.ts';
-import { fromViolationsCommand, adviseNow, optionCommand, policyOperand } from './violation-remedies.ts';
+import { fromViolationsCommand, optionCommand, policyOperand } from './violation-remedies.ts';
+import { adviseNow } from '../../advice/present-advice.ts';
 
 /**
  * For each policy, `violations` prints a command for at most this many programs. Shell commands and the files of init

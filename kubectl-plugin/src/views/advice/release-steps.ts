@@ -1,37 +1,18 @@
 // Suggests the steps for a new version of a workload whose shell commands are denied: switch the workload to monitor
 // mode for a limited time, record its shell commands, allow them, and return to protect mode.
-import { isDeepStrictEqual } from 'node:util';
 import { type Command, kubectl, plugin } from '../../base/command.ts';
 import { type Advice, RECORDING_COST } from '../../advice/adviser.ts';
-import {
-  beganWithRelease,
-  findBlockedWorkload,
-  findLeftStarts,
-  type AllowedScope,
-  type WorkloadHistory,
-} from '../../advice/unprepared-release.ts';
+import { findLeftStarts, type AllowedScope } from '../../advice/unprepared-release.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { labelsOf, ownerOf, textsOf } from '../../base/kube-types.ts';
-import { ignoreForbidden, listObjects, PODS } from '../../cluster/objects.ts';
-import {
-  CONTROLLER_REVISIONS,
-  findBuiltInWorkload,
-  POD_TEMPLATE,
-  templateOf,
-  WORKLOADS,
-} from '../../cluster/workloads.ts';
+import { findBuiltInWorkload } from '../../cluster/workloads.ts';
 import type { Paragraph } from '../../output/paragraphs.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { hasRollouts } from '../../model/rollout-progress.ts';
 import { settingsCommand, policyOperand } from './violation-remedies.ts';
+import type { DeniedRelease } from '../../model/release-history.ts';
 
 /**
  * How long a workload should stay in monitor mode while its shell commands are recorded. That leaves enough time to
@@ -60,29 +41,6 @@ export function recordingCommand(policy: WorkloadPolicy, workload: WorkloadRefer
 }
 
 /**
- * Returns repair steps for each workload whose shells began to be denied right after it rolled out a new version. The
- * steps switch the workload to monitor mode, so that its shell commands can be recorded without another failed rollout.
- * @param steps the advice for violations of one namespace
- */
-export async function adviseOnReleases(
-  client: ApiClient,
-  steps: readonly Advice<ViolationRecord>[],
-): Promise<Paragraph[]> {
-  const advice: Paragraph[] = [];
-  const seen = new Set<string>();
-  let historyOf: NamespaceHistory | undefined;
-  for (const step of steps) {
-    const blocked = findBlockedWorkload(step);
-    if (blocked === undefined || seen.has(workloadOperand(blocked.workload))) continue;
-    seen.add(workloadOperand(blocked.workload));
-    historyOf ??= await readHistory(client, step.policy.metadata.namespace);
-    if (beganWithRelease(blocked, historyOf(blocked.workload)))
-      advice.push(...describeWay(step.policy, blocked.workload));
-  }
-  return advice;
-}
-
-/**
  * Removes the suggestion to record arguments from the suggestions for a violation. The caller uses this if the user
  * should switch to monitor mode before recording. A shell command that is recorded in protect mode is stored as denied,
  * and `policy allow --from-violations` would not allow it when it acts on a whole namespace or cluster.
@@ -91,86 +49,12 @@ export function withoutRecording<Step extends Advice>(step: Step): Step {
   return { ...step, options: step.options.filter(({ kind }) => kind !== 'record') };
 }
 
-type NamespaceHistory = (workload: WorkloadReference) => WorkloadHistory;
-
-/**
- * Reads when the workloads of a namespace rolled out new versions, and when their pods were created. If the user may
- * not list pods, no versions are returned, because a denial in a pod of an older version could not be recognized.
- */
-async function readHistory(client: ApiClient, namespace: string): Promise<NamespaceHistory> {
-  const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
-  const podsMs = new Map(pods?.map((pod) => [pod.metadata.name, createdMsOf(pod)]));
-  const revisions: { readonly key: string; readonly createdMs: number; readonly isBinding: boolean }[] = [];
-  for (const resource of pods === undefined ? [] : [...WORKLOADS, CONTROLLER_REVISIONS]) {
-    const isRevision = resource.kind === 'ReplicaSet' || resource === CONTROLLER_REVISIONS;
-    const objects = (await listObjects(client, resource, namespace).catch(ignoreForbidden)) ?? [];
-    const firstRuns = new Set(resource.kind === 'Job' ? findRunsWithNewImage(objects) : []);
-    const bindings = new Set(isRevision ? findBindingRevisions(objects) : []);
-    for (const object of objects) {
-      const owner = isRevision || firstRuns.has(object) ? ownerOf(object) : '';
-      revisions.push({
-        key: owner || `${resource.kind}/${object.metadata.name}`,
-        createdMs: createdMsOf(object),
-        isBinding: bindings.has(object),
-      });
-    }
-  }
-  return ({ kind, name }) => {
-    const own = revisions.filter(({ key }) => key === `${kind}/${name}`);
-    return {
-      revisionsMs: own.filter(({ isBinding }) => !isBinding).map(({ createdMs }) => createdMs),
-      bindingsMs: own.filter(({ isBinding }) => isBinding).map(({ createdMs }) => createdMs),
-      podsMs,
-    };
-  };
-}
-
-/**
- * Returns the ReplicaSets or ControllerRevisions whose pod template differs from that of their owner's previous
- * revision only in the policy label.
- */
-function findBindingRevisions(revisions: readonly KubeObject[]): KubeObject[] {
-  const found: KubeObject[] = [];
-  const previousByOwner = new Map<string, object>();
-  for (const revision of revisions.toSorted((one, other) => createdMsOf(one) - createdMsOf(other))) {
-    const path = 'data' in revision ? ['data', ...POD_TEMPLATE] : POD_TEMPLATE;
-    const template = templateOf(revision, { template: path });
-    const labels = new Map(labelsOf(template));
-    // Kubernetes gives each ReplicaSet of a Deployment another value of `pod-template-hash`.
-    for (const label of [POLICY_LABEL, 'pod-template-hash']) labels.delete(label);
-    const version = { labels, annotations: textsOf(template.metadata?.annotations), spec: template.spec };
-    if (isDeepStrictEqual(previousByOwner.get(ownerOf(revision)), version)) found.push(revision);
-    previousByOwner.set(ownerOf(revision), version);
-  }
-  return found;
-}
-
-/**
- * Returns the Jobs whose images differ from those of their owner's previous Job. A CronJob stores no revisions, so this
- * is how its new versions are recognized.
- */
-function findRunsWithNewImage(jobs: readonly KubeObject[]): KubeObject[] {
-  const found: KubeObject[] = [];
-  const imagesByOwner = new Map<string, string>();
-  for (const job of jobs.toSorted((one, other) => createdMsOf(one) - createdMsOf(other))) {
-    const images = JSON.stringify(imagesOf(templateOf(job, { template: POD_TEMPLATE })));
-    const previous = imagesByOwner.get(ownerOf(job));
-    if (previous !== undefined && previous !== images) found.push(job);
-    imagesByOwner.set(ownerOf(job), images);
-  }
-  return found;
-}
-
-function createdMsOf({ metadata }: KubeObject): number {
-  return Date.parse(String(metadata['creationTimestamp']));
-}
-
 /**
  * Returns instructions in four steps for a workload whose new version has its shell commands denied. They switch to
  * monitor mode before they start recording, because the command of step 3 does not allow a shell command that was
  * recorded while it was denied.
  */
-function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Paragraph[] {
+export function adviseOnRelease({ policy, workload }: DeniedRelease): Paragraph[] {
   const { namespace } = policy.metadata;
   const operand = workloadOperand(workload);
   const monitorFor = (time: string) => monitorCommand(policyOperand(policy), namespace, workload, time);

@@ -3,10 +3,7 @@ import type { Advice } from '../../advice/adviser.ts';
 import { ALL_NAMESPACES_COST, findSharedEntries } from '../../advice/shared-entries.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
-import { fetchClusterPolicies } from '../../forecast/listed-readiness.ts';
-import type { ShellSuggestion } from './shell-suggestions.ts';
+import type { Paragraph } from '../../output/paragraphs.ts';
 import { settingsCommand } from './violation-remedies.ts';
 
 export function adviseOnAllNamespaces(
@@ -20,25 +17,4 @@ export function adviseOnAllNamespaces(
   });
   const text = `Several namespaces need the same shell commands. To allow them in all namespaces, including future ones, run the following command. The risk is that ${ALL_NAMESPACES_COST}:`;
   return commands.length === 0 ? [] : [{ text, commands }];
-}
-
-/**
- * Suggests allowing a denied shell command in all namespaces, if another namespace already has an exception for it.
- * Equal denials in several namespaces are not enough for that, because they can be one attack on all of them.
- */
-export async function adviseOnAllowedElsewhere(
-  client: ApiClient,
-  offers: readonly ShellSuggestion[],
-): Promise<Paragraph[]> {
-  const denied = offers
-    .filter(({ policy }) => managerOf(policy) !== undefined)
-    .flatMap(({ steps }) =>
-      steps.filter(({ entry }) => entry?.starts.some(({ action }) => action === 'protect')),
-    );
-  if (denied.length === 0) return [];
-  const sources = await fetchClusterPolicies(client);
-  const byNamespace = [...Map.groupBy(denied, ({ policy }) => policy).values()];
-  return joinEqualParagraphs(
-    byNamespace.flatMap((steps) => sources.flatMap((source) => adviseOnAllNamespaces(steps, source))),
-  );
 }

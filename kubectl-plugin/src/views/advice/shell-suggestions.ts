@@ -1,27 +1,19 @@
 // Formats the shell commands that the plugin suggests allowing for a container, with when each was seen and the plugin
 // commands that allow them. Those commands spell out their rules, so later violations do not change what they add.
-import { type Advice, LAST_RESORT_PAGE } from '../../advice/adviser.ts';
+import { LAST_RESORT_PAGE } from '../../advice/adviser.ts';
 import { listPrinted, type OptionKind, type Outlet } from '../../advice/outlets.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
-import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import type { NarrowScope } from '../../evidence/narrow-scope.ts';
-import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
-import { toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { hasMark } from '@runtime-enforcer/api/shell/redaction-mark';
 import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 import { groupsOf } from '../../base/groups.ts';
 import { indentLine, type Line, type Verbatim } from '../../base/line.ts';
 import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted, shortList } from '../../output/named.ts';
-import { settingsCommand, adviseNow, remedyCommand } from './violation-remedies.ts';
-
-type SuggestedEntry = NonNullable<Advice['entry']>;
+import { settingsCommand, remedyCommand } from './violation-remedies.ts';
+import type { ShellSuggestion, SuggestedEntry } from '../../advice/present-advice.ts';
 
 const STATUS_IS_FULL =
   'The status of the policy has no room for further violations, so some shell commands may be missing here. Allow the expected shell commands to make room, and then let the workload run each of its tasks again.';
@@ -41,68 +33,6 @@ const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
 ];
 export const NO_NARROW_RULE = 'No narrow rule can allow this shell command.';
 const ALL_THE_SAME = 'To allow the shell command anyway, run the following command. The risk is that COST:';
-
-/** The shell commands that the plugin suggests allowing, for the containers that one exception would cover. */
-export interface ShellSuggestion {
-  readonly policy: WorkloadPolicy;
-  readonly container: string;
-  /**
-   * The workload or image that the exception names. If it is undefined, the change goes into the policy's own rules or,
-   * for a cluster policy, into an exception for the namespace.
-   */
-  readonly scope: NarrowScope | undefined;
-  readonly steps: readonly Advice[];
-  /**
-   * The shell commands that the containers ran. Commands that differ only in values can share one item. Shells whose
-   * command was not recorded come last.
-   */
-  readonly entries: readonly SuggestedEntry[];
-  /** The value of `--reason` in the printed commands. */
-  readonly reason?: string;
-}
-
-/**
- * Returns suggestions for allowing the shells that applications started. There is one suggestion for each container of
- * each workload or image. Execs of other programs are ignored.
- * @param steps the analysis of each exec that violates one policy
- */
-export function findShellSuggestions(steps: readonly Advice[]): ShellSuggestion[] {
-  const shells = steps.filter(({ entry }) => entry !== undefined);
-  const rankOf = ({ kind, text }: SuggestedEntry) => (text === undefined ? 2 : Number(kind === 'leftOut'));
-  return groupsOf(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope])).map((own) => {
-    const [{ policy, exec, scope }] = own;
-    const entries = [...new Set(own.flatMap(({ entry }) => entry ?? []))];
-    entries.sort((one, other) => rankOf(one) - rankOf(other));
-    return { policy, container: exec.containerName, scope, steps: own, entries };
-  });
-}
-
-/**
- * Returns an explanation if some shell commands in these violations vary too much for a narrow rule to allow them.
- * `all` may include acknowledged violations, because the next such shell command is denied all the same.
- */
-export function findUnlistable(policy: WorkloadPolicy, all: readonly ViolationRecord[]): string | undefined {
-  const recorded = all.filter((record) => record.reason === 'Caller' && record.arguments !== undefined);
-  return adviseNow(policy, [], recorded).flatMap(({ entry }) =>
-    entry?.kind === 'unlistable' && entry.cause === 'varies' ? entry.why : [],
-  )[0];
-}
-
-/**
- * Returns an explanation if a redacted credential prevents a narrow rule for one of these shell commands. The
- * explanation also says which change would help.
- */
-export function findUnlistableCredential(execs: readonly RecordedExec[]): string | undefined {
-  const commands = execs
-    .filter(({ reason }) => reason === 'Caller')
-    .flatMap((exec) => toShellCommand(exec) ?? []);
-  const redacted = commands.filter(({ command }) => command.some(hasMark));
-  for (const offer of suggestCommands(redacted.map((each) => ({ ...each, count: 1 })))) {
-    if (offer.kind !== 'unlistable' || offer.cause !== 'credential') continue;
-    return offer.wider === undefined ? offer.why : `${offer.why}; "violations" shows how to allow it anyway`;
-  }
-  return undefined;
-}
 
 /**
  * Formats the suggestions: which program starts which shell, each shell command with when it was seen, and the plugin

@@ -1,21 +1,19 @@
-// Turns the fixes that lib/api suggests for violations into changes of a policy, and into commands that make them.
+// Formats the changes that the adviser suggests for violations as commands that make them.
 import { isDeepStrictEqual } from 'node:util';
 import { type Command, kubectl, plugin } from '../../base/command.ts';
-import { advise, type AdvisedExec, type Advice } from '../../advice/adviser.ts';
+import type { AdvisedExec, Advice } from '../../advice/adviser.ts';
 import { findApplied, type Option } from '../../advice/outlets.ts';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { DEBUG_CONTAINER, DEBUG_SETTINGS, type DebugAccess } from '../../explain/debug-container.ts';
-import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { type NarrowScope, type WorkloadContainer, scopeFor } from '../../evidence/narrow-scope.ts';
+import { type NarrowScope, scopeFor } from '../../evidence/narrow-scope.ts';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import { isChanged } from '@runtime-enforcer/api/resources/file-state';
 import {
-  SWITCH_NAMES,
   type Settings,
   entriesOf,
   joinSettings,
@@ -24,129 +22,19 @@ import {
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { clusterNowMs } from '../../base/cluster-clock.ts';
 import type { Line } from '../../base/line.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import type { RuleChange } from '../../rules/rule-edits.ts';
+import { adviseNow } from '../../advice/present-advice.ts';
+import { isTruncatedName } from '@runtime-enforcer/api/resources/workload';
+import { findBuiltInWorkload } from '../../cluster/workloads.ts';
 
 const NEEDED = 'needed by the workload';
-/**
- * If at least this many containers that use `defaultRules` need the same path or pattern, it is added to `defaultRules`
- * instead of to each container.
- */
-const SHARED_BY = 3;
-/**
- * The fields under `executables` that {@link findSharedNeeds} does not move to `defaultRules`, even if many containers
- * need the same value. In `defaultRules`, these fields would also change what the other containers may do with their
- * own programs.
- */
-const UNSHARED = [
-  ...SWITCH_NAMES,
-  'allowedInScripts',
-  'allowedCommands',
-  'allowedShellCommands',
-  'allowedDrift',
-  'shellCallers',
-];
 /** The lists to which `policy allow` can add, each with the option that selects it. Others need `policy set`. */
 const LISTING_OPTIONS = new Map([
   ['allowed', []],
   ['allowedPatterns', ['--pattern']],
   ['allowedLibraries', ['--library']],
 ]);
-
-/** Returns the rules of a policy that now apply to the container of an exec, including the exceptions. */
-export function rulesFor({ spec }: WorkloadPolicy, exec: RecordedExec & WorkloadContainer): EffectiveRules {
-  return rulesForRecord(spec, exec, clusterNowMs());
-}
-
-/**
- * Returns, for each exec, why it violates the policy's present rules and which changes would allow it.
- * @param policies the policies whose violations are searched for signs of an attack, usually those of the namespace
- */
-export function adviseNow<Exec extends AdvisedExec>(
-  policy: WorkloadPolicy,
-  policies: readonly WorkloadPolicy[],
-  execs: readonly Exec[],
-): Advice<Exec>[] {
-  return advise({ policy, policies, nowMs: clusterNowMs() }, execs);
-}
-
-/**
- * What must be added to a policy to allow one violation. `settings` holds the fields to add under `executables` for
- * `container`. If `scope` is set, they go into an exception for that workload or image.
- */
-export interface Need {
-  readonly container: string;
-  readonly settings: Settings;
-  readonly scope: NarrowScope | undefined;
-}
-
-/**
- * Turns the rules that would allow some violations (`needs`) into edits of a policy.
- * @param target the container whose rules are edited, or {@link OTHER_CONTAINERS} for `defaultRules`. If it is
- *   undefined, each rule goes to the container that needs it. A rule that many containers need goes to `defaultRules`.
- */
-export function toChanges(
-  policy: WorkloadPolicy,
-  needs: readonly Need[],
-  target: string | undefined,
-): RuleChange[] {
-  const kept = withoutConflictingRestrictions(needs);
-  const shared = findSharedNeeds(policy, kept);
-  return kept.map((need) => ({
-    verb: 'allow',
-    container: target ?? (shared.has(need) ? OTHER_CONTAINERS : need.container),
-    settings: need.settings,
-    scope: target === OTHER_CONTAINERS ? undefined : need.scope,
-  }));
-}
-
-/**
- * Removes each item of `needs` that would let only scripts start a program (`allowedInScripts`), if another item allows
- * that program to the whole container. The other item shows that the application itself starts the program too.
- */
-function withoutConflictingRestrictions(needs: readonly Need[]): readonly Need[] {
-  const listed = new Set<string>();
-  for (const { container, settings } of needs) {
-    const { allowed = [], allowedPatterns = [] } = settings;
-    for (const entry of [...allowed, ...allowedPatterns]) listed.add(`${container} ${entry}`);
-  }
-  return needs.filter(({ container, settings: { allowedInScripts = [] } }) =>
-    allowedInScripts.every((entry) => !listed.has(`${container} ${entry}`)),
-  );
-}
-
-/**
- * Returns the items of `needs` to add to `defaultRules` instead of to a single container. Those are the paths and
- * patterns that at least {@link SHARED_BY} containers need.
- */
-function findSharedNeeds(policy: WorkloadPolicy, needs: readonly Need[]): ReadonlySet<Need> {
-  const shareable = needs.filter(
-    ({ container, settings, scope }) =>
-      scope === undefined &&
-      followsDefault(policy, container) &&
-      UNSHARED.every((name) => !(name in settings)),
-  );
-  const groups = [...Map.groupBy(shareable, ({ settings }) => JSON.stringify(settings)).values()];
-  return new Set(
-    groups.filter((group) => new Set(group.map(({ container }) => container)).size >= SHARED_BY).flat(),
-  );
-}
-
-/**
- * Returns whether something that the user allows for the container name `*` is also allowed in `container`. That is so
- * if the container uses `defaultRules`. It is also so in the copy of a cluster policy, where `*` creates an exception
- * for all containers of the namespace.
- */
-export function followsDefault(policy: WorkloadPolicy, container: string): boolean {
-  const { rulesByContainer, defaultRules } = policy.spec;
-  const entry = rulesByContainer.get(container);
-  return (
-    defaultRules !== undefined &&
-    (entry === undefined || entry.extendsDefault === true || managerOf(policy) !== undefined)
-  );
-}
 
 /**
  * Returns the name by which a printed command refers to a policy. For the copy of a cluster policy that is `cwp/NAME`:
@@ -350,4 +238,20 @@ export function describeDebugAccess(
     { text: advice, commands: [...allowing, debug.with(`--container=${DEBUG_CONTAINER}`)] },
     `The policy then lets every container named ${DEBUG_CONTAINER} run any program. You can add a container with that name to a pod only once.`,
   ];
+}
+
+/**
+ * Returns the `explain` command for an exec. It names the workload if possible, because the pod may have been deleted.
+ */
+export function explainCommand(
+  namespace: string,
+  record: AdvisedExec & { readonly podName: string },
+): Command {
+  const { workloadKind = '', workloadName, podName, containerName, executablePath, loadedAs } = record;
+  const type = findBuiltInWorkload(workloadKind)?.short;
+  const isLasting =
+    type !== undefined && workloadKind !== 'Job' && workloadName && !isTruncatedName(workloadName);
+  const subject = isLasting ? `${type}/${workloadName}` : podName;
+  const library = loadedAs === 'Library' ? ['--library'] : [];
+  return plugin`explain ${subject} ${executablePath} ${library} -c ${containerName} -n ${namespace}`;
 }

@@ -15,7 +15,7 @@ import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
 import { counted, shortList } from '../../output/named.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnRecording } from '../advice/next-steps.ts';
-import { adviseNow } from '../advice/violation-remedies.ts';
+import { adviseNow } from '../../advice/present-advice.ts';
 
 const UNSEEN: Readonly<Record<UnseenPart, string>> = {
   program: 'the violation does not name the program',

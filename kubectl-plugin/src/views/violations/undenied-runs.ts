@@ -1,34 +1,23 @@
 // `explain` says what would happen to the next exec. This file adds notes on the past: when the container ran
 // unchecked, and when the program was found already running.
 import { recordsOf } from '../../evidence/links.ts';
-import { parseUncheckedStart } from '@runtime-enforcer/api/resources/container-event';
 import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { ExecQuery } from '../../explain/known-file.ts';
 import type { ContainerEvent } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { Pod } from '../../base/kube-types.ts';
-import type { Connection } from '../../cluster/connection.ts';
-import { findWorkloadOf, readPodOwners } from '../../cluster/pod-owners.ts';
 import { describeUncheckedStarts } from '../../model/pod-protection.ts';
-import { listPodsByName } from '../../model/protection-facts.ts';
 
 /**
- * Returns a sentence for each time that the container ran unchecked, in the given pod or in any pod of its workload.
- * The caller must escape unprintable characters before printing.
+ * Returns a sentence for each time that the container ran unchecked in one of the pods. The caller must escape
+ * unprintable characters before printing.
  */
-export async function describeGaps(
-  { reader, namespace }: Connection,
-  exec: ExecQuery,
-  pod: Pod,
-  events: readonly ContainerEvent[] = [],
-): Promise<string[]> {
-  let pods = [pod];
-  if (exec.workload !== undefined && events.some((event) => parseUncheckedStart(event) !== undefined)) {
-    const all = [...((await listPodsByName(reader, namespace))?.values() ?? pods)];
-    const owners = await readPodOwners(reader, all);
-    pods = all.filter((each) => isAskedAbout(findWorkloadOf(each, owners), exec));
-  }
-  return describeUncheckedStarts(pods, events, exec.container).map(
+export function describeGaps(
+  pods: readonly Pod[],
+  container: string,
+  events: readonly ContainerEvent[] | undefined,
+): string[] {
+  return describeUncheckedStarts(pods, events, container).map(
     ({ text }) =>
       `Earlier, ${text}. During that time, the policy neither denied nor reported any program in the container. Any program could therefore have run unnoticed.`,
   );

@@ -1,19 +1,18 @@
 // Adds a note to the output of `workloads` for each workload whose shell commands vary too much for a rule. Finding
 // these workloads means deriving a rule for each recorded shell command, which is slow.
-import { recordsOf } from '../../evidence/links.ts';
-import { scopeFor } from '../../evidence/narrow-scope.ts';
+import { recordsOf } from '../evidence/links.ts';
+import { scopeFor } from '../evidence/narrow-scope.ts';
 import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { groupsOf } from '../../base/groups.ts';
-import { formatNotes, type WorkloadNote } from '../../model/workload-notes.ts';
-import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
-import { findUnlistable } from '../advice/shell-suggestions.ts';
-import { rulesFor } from '../advice/violation-remedies.ts';
-import { workloadOfViolation } from '../../model/workload-rows.ts';
-import { toWorkloadKey } from '../../model/workload.ts';
+import { groupsOf } from '../base/groups.ts';
+import { formatNotes, type WorkloadNote } from '../model/workload-notes.ts';
+import type { AdvisedWorkload } from './listed-workload.ts';
+import { workloadOfViolation } from '../model/workload-rows.ts';
+import { toWorkloadKey } from '../model/workload.ts';
+import { findUnlistable, rulesFor } from '../advice/present-advice.ts';
 
 export const UNLISTABLE_NOTE =
   'its shell commands vary too much for a rule to allow them, so protect mode denies them';

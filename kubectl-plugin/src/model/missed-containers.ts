@@ -10,8 +10,8 @@ import {
 } from '@runtime-enforcer/api/policy/container-coverage';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { isFinished, labelsOf, type Pod, type PodTemplate } from '../../base/kube-types.ts';
-import { shortList } from '../../output/named.ts';
+import { isFinished, labelsOf, type Pod, type PodTemplate } from '../base/kube-types.ts';
+import { shortList } from '../output/named.ts';
 
 /** Returns the containers that the next pod of a workload will have, including the sidecars injected into its pods. */
 export function predictContainers(template: PodTemplate, pods: readonly Pod[]): DeclaredContainers {

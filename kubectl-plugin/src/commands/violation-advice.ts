@@ -1,18 +1,16 @@
 // Builds the advice that the command `violations` prints below its table.
-import { type Command, plugin } from '../../base/command.ts';
-import { type AdvisedExec, findSuspicions } from '../../advice/adviser.ts';
-import { isIntendedDenial } from '../../advice/doubts.ts';
-import { findApplied } from '../../advice/outlets.ts';
+import { type Command, plugin } from '../base/command.ts';
+import { findSuspicions } from '../advice/adviser.ts';
+import { isIntendedDenial } from '../advice/doubts.ts';
+import { findApplied } from '../advice/outlets.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import { isTruncatedName } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { groupsOf } from '../../base/groups.ts';
-import { indentLine, type Line } from '../../base/line.ts';
-import { findBuiltInWorkload } from '../../cluster/workloads.ts';
+import { clusterNowMs } from '../base/cluster-clock.ts';
+import { groupsOf } from '../base/groups.ts';
+import { indentLine, type Line } from '../base/line.ts';
 import {
   type Paragraph,
   ATTACK_TITLE,
@@ -20,12 +18,11 @@ import {
   formatBranches,
   joinEqualParagraphs,
   NEED_TITLE,
-} from '../../output/paragraphs.ts';
-import { counted } from '../../output/named.ts';
-import { adviseOnAttack } from './attack-response.ts';
-import { withImageReasons } from '../../model/lasting-scope.ts';
-import { adviseOnAllowedElsewhere } from './shared-entries.ts';
-import { listPodsByName } from '../../model/protection-facts.ts';
+} from '../output/paragraphs.ts';
+import { counted } from '../output/named.ts';
+import { adviseOnAttack } from '../views/advice/attack-response.ts';
+import { withImageReasons } from '../model/lasting-scope.ts';
+import { listPodsByName } from '../model/protection-facts.ts';
 import {
   adviseOnRecordedShells,
   describeOtherWorkloads,
@@ -33,18 +30,22 @@ import {
   type Finding,
   mayBeAttack,
   nameWorkload,
-} from './violation-summary.ts';
-import { workloadOfViolation } from '../../model/workload-rows.ts';
-import type { ViolationRow } from '../violations/violation-table.ts';
-import { adviseOnViolations, findGravest, type StoredAdvice, withoutBlocked } from './next-steps.ts';
+} from '../views/advice/violation-summary.ts';
+import { workloadOfViolation } from '../model/workload-rows.ts';
+import type { ViolationRow } from '../views/violations/violation-table.ts';
 import {
-  adviseOnRecordingEnd,
-  describeSuggestions,
-  findShellSuggestions,
-  type ShellSuggestion,
-} from './shell-suggestions.ts';
-import { adviseNow, policyOperand } from './violation-remedies.ts';
-import { adviseOnReleases, withoutRecording } from './release-steps.ts';
+  adviseOnViolations,
+  findGravest,
+  type StoredAdvice,
+  withoutBlocked,
+} from '../views/advice/next-steps.ts';
+import { adviseOnRecordingEnd, describeSuggestions } from '../views/advice/shell-suggestions.ts';
+import { explainCommand, policyOperand } from '../views/advice/violation-remedies.ts';
+import { adviseOnRelease, withoutRecording } from '../views/advice/release-steps.ts';
+import { adviseNow, findShellSuggestions, type ShellSuggestion } from '../advice/present-advice.ts';
+import { fetchClusterPolicies } from '../forecast/listed-readiness.ts';
+import { adviseOnAllNamespaces } from '../views/advice/shared-entries.ts';
+import { findDeniedReleases } from '../model/release-history.ts';
 
 /** The number of policies for which advice is printed. Those with the newest violations are chosen. */
 const MAX_ADVISED_POLICIES = 5;
@@ -351,9 +352,11 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
     ({ exec }) =>
       reported.includes(exec) || (records.includes(exec) && exec.action === 'protect' && hasText(exec)),
   );
-  // `adviseOnReleases` suggests commands that switch a workload to monitor mode. A user who pastes all printed commands
+  // `adviseOnRelease` suggests commands that switch a workload to monitor mode. A user who pastes all printed commands
   // could thus unprotect many workloads. So suggest them only if all listed violations are from one workload.
-  const releaseSteps = isOfOneWorkload(listing) ? await adviseOnReleases(client, steps) : [];
+  const releaseSteps = isOfOneWorkload(listing)
+    ? (await findDeniedReleases(client, steps)).flatMap(adviseOnRelease)
+    : [];
   const advised = releaseSteps.length > 0 ? steps.map(withoutRecording) : steps;
   return {
     advice: adviseOnViolations(advised, unblocked, 'violations'),
@@ -369,17 +372,22 @@ function isOfOneWorkload({ rows }: Listing): boolean {
 }
 
 /**
- * Returns the `explain` command for an exec. It names the workload if possible, because the pod may have been deleted.
+ * Suggests allowing a denied shell command in all namespaces, if another namespace already has an exception for it.
+ * Equal denials in several namespaces are not enough for that, because they can be one attack on all of them.
  */
-export function explainCommand(
-  namespace: string,
-  record: AdvisedExec & { readonly podName: string },
-): Command {
-  const { workloadKind = '', workloadName, podName, containerName, executablePath, loadedAs } = record;
-  const type = findBuiltInWorkload(workloadKind)?.short;
-  const isLasting =
-    type !== undefined && workloadKind !== 'Job' && workloadName && !isTruncatedName(workloadName);
-  const subject = isLasting ? `${type}/${workloadName}` : podName;
-  const library = loadedAs === 'Library' ? ['--library'] : [];
-  return plugin`explain ${subject} ${executablePath} ${library} -c ${containerName} -n ${namespace}`;
+async function adviseOnAllowedElsewhere(
+  client: ApiClient,
+  offers: readonly ShellSuggestion[],
+): Promise<Paragraph[]> {
+  const denied = offers
+    .filter(({ policy }) => managerOf(policy) !== undefined)
+    .flatMap(({ steps }) =>
+      steps.filter(({ entry }) => entry?.starts.some(({ action }) => action === 'protect')),
+    );
+  if (denied.length === 0) return [];
+  const sources = await fetchClusterPolicies(client);
+  const byNamespace = [...Map.groupBy(denied, ({ policy }) => policy).values()];
+  return joinEqualParagraphs(
+    byNamespace.flatMap((steps) => sources.flatMap((source) => adviseOnAllNamespaces(steps, source))),
+  );
 }

@@ -1,8 +1,8 @@
 // Explains why Kubernetes does not replace the pods of a workload after its policy label has changed.
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { type Command, kubectl } from '../../base/command.ts';
-import { prose, type Prose } from '../../base/prose.ts';
+import { type Command, kubectl } from '../base/command.ts';
+import { prose, type Prose } from '../base/prose.ts';
 import {
   activeCondition,
   type Event,
@@ -10,10 +10,10 @@ import {
   labelsOf,
   type Pod,
   type Workload,
-} from '../../base/kube-types.ts';
-import type { Warning } from '../../base/terminal.ts';
-import type { WorkloadResource } from '../../cluster/workloads.ts';
-import { findRolloutBlocker } from '../../model/rollout-progress.ts';
+} from '../base/kube-types.ts';
+import type { Warning } from '../base/terminal.ts';
+import type { WorkloadResource } from '../cluster/workloads.ts';
+import { findRolloutBlocker } from '../model/rollout-progress.ts';
 
 export interface StalledRollout {
   readonly resource: WorkloadResource;
