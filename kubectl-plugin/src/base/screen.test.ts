@@ -16,7 +16,7 @@ it('counts columns, and not colours or characters', () => {
 });
 
 it('gives a command a line of its own, also between two clauses', () => {
-  expect(layOut(`list them: kubectl get pods -l 'a; b' -n shop; or wait`, 20)).toEqual([
+  expect(layOut(prose`list them: ${kubectl`get pods -l ${'a; b'} -n shop`}; or wait`, 20)).toEqual([
     'list them:',
     `  kubectl get pods -l 'a; b' -n shop`,
     'or wait',
@@ -27,13 +27,19 @@ it('gives a command a line of its own, also between two clauses', () => {
   ]);
 });
 
-it('keeps two commands together that PowerShell runs one after the other', () => {
-  const command = 'kubectl get pods; if ($?) { kubectl get jobs }';
-  expect(layOut(`list them: ${command}`, 20)).toEqual(['list them:', `  ${command}`]);
+it('keeps two chained commands together', () => {
+  expect(layOut(prose`list them: ${kubectl`get pods`.and(kubectl`get jobs`)}`, 20)).toEqual([
+    'list them:',
+    '  kubectl get pods && kubectl get jobs',
+  ]);
 });
 
 it('breaks no command inside a sentence', () => {
-  expect(layOut('that takes kubectl get pods -A', 10)).toEqual(['that', 'takes kubectl get pods -A']);
+  expect(layOut(prose`that takes ${kubectl`get pods -A`} and time`, 10)).toEqual([
+    'that',
+    'takes kubectl get pods -A',
+    'and time',
+  ]);
 });
 
 it('takes no sentence about kubectl for a command, and begins no line with it', () => {
@@ -64,6 +70,10 @@ it('keeps the paths and shell texts whole that it has seen, and begins no line w
 it('keeps an entry of allowedShellCommands whole, which no response has had', () => {
   const setting = 'allowedShellCommands: echo {}: kubectl get {}';
   expect(layOut(`add ${setting}`, 10)).toEqual(['add', setting]);
+});
+
+it('gives no line of its own to a text that only looks like a command', () => {
+  expect(layOut('the reason is: kubectl delete ns x', 80)).toEqual(['the reason is: kubectl delete ns x']);
 });
 
 it('makes no command of the end of a path that it has not seen', () => {

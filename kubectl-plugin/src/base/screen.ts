@@ -10,9 +10,6 @@ import { Command } from './command.ts';
 import { type Line, toPlainText } from './line.ts';
 import { isProse, joinProse, type Part, partsOf, type Prose, splitLines } from './prose.ts';
 
-/** Matches the start of a suggested kubectl or helm command, but not prose such as "kubectl exec may start it". */
-const COMMAND =
-  /^(?:kubectl (?:runtime-enforcer|annotate|apply|auth|cluster-info|config|create|delete|describe|edit|get|label|logs|patch|rollout|version|wait)(?: |$)|kubectl (?:(?:exec|debug) )?-|helm (?:install |upgrade |--kube))/;
 const PROGRAM = /^(?:kubectl|helm)\b/;
 const PATH = /(?:^|[^\w.-])\//;
 /** The fields whose strings `keepWhole` remembers as a whole, because they are shell commands or arguments. */
@@ -80,19 +77,18 @@ export class Screen {
 
   /**
    * Wraps a line for a terminal of this width. A resulting line can still be too long, because no break is made inside
-   * a word, a quotation, a recognized command, or a text that `keepWhole` has remembered.
+   * a word, a quotation, a command, or a text that `keepWhole` has remembered.
    */
   layOut(line: Line, width: number): string[] {
-    if (isProse(line)) return splitLines(line).flatMap((each) => this.#layOutParts('', each, width));
+    if (isProse(line)) return splitLines(line).flatMap((each) => this.#layOutProse('', each, width));
     if ('verbatim' in line) return [toPlainText(line)];
     const { label = '', text, commands = [] } = line;
-    const lines = this.#layOutParts(label, text, width);
+    const lines = this.#layOutProse(label, text, width);
     return [...lines, ...commands.map((each) => `${marginOf(label)}  ${toPlainText(each)}`)];
   }
 
   /** Wraps one line of prose. A command that ends the text, or a clause before a semicolon, gets a line of its own. */
-  #layOutParts(label: string, text: Prose, width: number): string[] {
-    if (typeof text === 'string') return this.#layOutProse(label, text, width);
+  #layOutProse(label: string, text: Prose, width: number): string[] {
     const parts = partsOf(text);
     const at = parts.findIndex((part, index) => part instanceof Command && endsClause(parts[index + 1]));
     const [command, next, ...rest] = at === -1 ? [] : parts.slice(at);
@@ -105,9 +101,10 @@ export class Screen {
         ? [label + lead + toPlainText(command)]
         : [...this.#wrapParts(label, before, width), `${margin}  ${toPlainText(command)}`];
     if (typeof next !== 'string') return lines;
-    return [...lines, ...this.#layOutParts(margin, joinProse([next.slice(2), ...rest], ''), width)];
+    return [...lines, ...this.#layOutProse(margin, joinProse([next.slice(2), ...rest], ''), width)];
   }
 
+  /** Wraps text, and keeps each command in it whole. */
   #wrapParts(label: string, parts: readonly Part[], width: number): string[] {
     const text = parts.map(toPlainText).join('');
     const masked = parts.map((part) => (typeof part === 'string' ? part : hide(toPlainText(part)))).join('');
@@ -119,37 +116,6 @@ export class Screen {
   countLines(lines: readonly Line[], width: number): number {
     const laidOut = lines.flatMap((line) => this.layOut(line, width));
     return laidOut.reduce((sum, text) => sum + Math.max(1, Math.ceil(widthOf(text) / width)), 0);
-  }
-
-  /**
-   * Wraps one line of prose, without breaking a suggested command that {@link COMMAND} recognizes. If the command
-   * follows a colon and no path comes before it, the command is put on a line of its own. That line usually ends at the
-   * next semicolon outside quotes, or else at the end of the text.
-   */
-  #layOutProse(label: string, indented: string, width: number): string[] {
-    const text = indented.slice(indentOf(indented).length);
-    const start = label + indentOf(indented);
-    if (label.trim() === '' && COMMAND.test(text)) return [start + text];
-
-    const shape = this.#toShape(text);
-    const at = [...shape.matchAll(/(?<= )\S/g)].find(({ index }) => COMMAND.test(shape.slice(index)))?.index;
-    if (at === undefined) return wrap(start, text, shape, width);
-    const colon = at - 2;
-    // The text at `at` looks like a suggested command, but it could be part of a file name that a tenant chose. On a
-    // line of its own, a user might paste it. So it gets its own line only if it follows a colon and no path comes
-    // before it. To print a real command after a path, use the `command` field of `Sentence`.
-    if (shape[colon] !== ':' || hasPath(text.slice(0, colon)))
-      return wrap(start, text, shape.slice(0, at).padEnd(text.length, QUOTED), width);
-
-    const margin = marginOf(start);
-    // A semicolon ends the command, except in `; if ($?)`, which is how PowerShell chains two commands.
-    const semicolon = shape.replaceAll('; if ($?)', '  if ($?)').indexOf('; ', colon);
-    const end = semicolon === -1 ? text.length : semicolon;
-    return [
-      ...wrap(start, text.slice(0, colon + 1), shape.slice(0, colon + 1), width),
-      `${margin}  ${text.slice(colon + 2, end)}`,
-      ...(semicolon === -1 ? [] : this.#layOutProse(margin, text.slice(end + 2), width)),
-    ];
   }
 
   /**
