@@ -203,3 +203,29 @@ it.each(['deleted', 'edited'])(
     expect(readBoundLate(await pod.node.agent.metrics())).toBe(0);
   },
 );
+
+it.each([
+  { kind: 'DaemonSet', isFirst: true, late: '15s', count: 0 },
+  { kind: 'DaemonSet', isFirst: true, late: '4m', count: 1 },
+  { kind: 'DaemonSet', isFirst: false, late: '15s', count: 1 },
+  { kind: 'Deployment', isFirst: true, late: '15s', count: 1 },
+] as const)(
+  'always writes the Event, but does not count an ordinary scale-up: %j',
+  async ({ kind, isFirst, late, count }) => {
+    const cluster = await startCluster();
+    for (const { agent } of cluster.nodes) await agent.stop();
+    await applyPolicy(cluster, ALL_PODS);
+    const { pod } = await cluster.deploy('logs', { kind });
+    await cluster.advance(late);
+    await pod.node.agent.start({ isFirst });
+    await cluster.advance('20s');
+    expect(pod.exec('/bin/tool')).toBe('denied');
+    expect(readBoundLate(await pod.node.agent.metrics())).toBe(count);
+    expect(cluster.events()).toContainEqual(
+      expect.objectContaining({
+        reason: 'ContainerBoundLate',
+        message: expect.stringContaining('ran unchecked from') as unknown,
+      }),
+    );
+  },
+);

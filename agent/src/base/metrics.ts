@@ -21,7 +21,7 @@ const COUNTERS = {
   containers_failed_open:
     'Containers whose policy could not be applied, and that a fail-open setting such as NRI_FAILOPEN allowed to start unchecked.',
   containers_bound_late:
-    'Containers that were already running when the agent applied their policy, so that their first programs were not checked.',
+    "Containers that were already running when the agent applied their policy, so that their first programs were not checked. A DaemonSet's container that ran for less than three minutes before the first agent of a new node does not count.",
   containers_repaired:
     'Containers for which the kernel had missing or wrong policy data, which the agent then repaired. Until the repair, such a container may not have been checked correctly.',
   strays_removed:

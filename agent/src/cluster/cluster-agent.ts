@@ -91,6 +91,7 @@ export function createClusterAgent(parts: {
    * limit. The socket's path is known to be right, and an exit would make Kubernetes delete this agent's pod.
    */
   isTakingBack?: boolean;
+  firstAgentAtMs?: number | undefined;
   gateFiles?: GateFiles | undefined;
   /** Delays the connection of the node's first gate. It is called only after a handover. */
   beforeGateConnects?: (signal: AbortSignal) => Promise<void>;
@@ -292,6 +293,7 @@ export function createClusterAgent(parts: {
     notices,
     log,
     metrics,
+    firstAgentAtMs: parts.firstAgentAtMs,
     policies: watch,
     adoptConnection: connect,
     refusalMemory: handover?.refusalMemory,

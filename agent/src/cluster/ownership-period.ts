@@ -55,6 +55,7 @@ export interface OwnerDependencies {
   readonly succession: Succession;
   readonly health: HealthSubjects;
   readonly journalDirectory: string;
+  readonly firstAgentAtMs?: number | undefined;
   /** Undefined if the agent works without a gate. */
   readonly gateFiles?: GateFiles | undefined;
 }
@@ -87,6 +88,7 @@ export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Prom
     kernel,
     handover: parts.succession.connection,
     isTakingBack: term.isTakingBack,
+    firstAgentAtMs: parts.firstAgentAtMs,
     gateFiles: parts.gateFiles,
     beforeGateConnects: (stopped) => parts.succession.waitBeforeGateConnects(stopped),
     violations: store.log,

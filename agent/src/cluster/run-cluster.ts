@@ -1,5 +1,6 @@
 // Starts the agent in cluster mode: first the parts that live as long as the process, then the loop that owns the node.
 
+import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
@@ -44,6 +45,8 @@ export async function runCluster(
 ): Promise<void> {
   const { options, log, metrics, stops } = context;
   const journalDirectory = cluster.journalDirectory ?? join(options.stateDirectory, 'journal');
+  // The chart puts this directory on the node's disk, so it is missing only for the node's first agent.
+  const firstAgentAtMs = existsSync(journalDirectory) ? undefined : Date.now();
   await ensureDirectory(journalDirectory, '--journal-dir', 0o700);
   // Lower the OOM score. The agent requests little memory, so the kernel would otherwise kill it first when memory runs
   // out.
@@ -100,6 +103,7 @@ export async function runCluster(
     succession,
     health: health.subjects,
     journalDirectory,
+    firstAgentAtMs,
     gateFiles,
   };
   const terms = createOwnershipLoop({

@@ -1,10 +1,12 @@
 // Decides which containers the metric `containers_bound_late` counts. A container is bound late if it ran unchecked
-// although a policy should have applied from its start. The metric raises an alert, so two harmless cases are not
-// counted: a container that has no policy, and a running container to which a new policy begins to apply.
+// although a policy should have applied from its start. The metric raises an alert, so three ordinary cases are not
+// counted: a container that has no policy, a running container to which a new policy begins to apply, and the
+// container of a DaemonSet that started shortly before the first agent of a new node.
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { UncheckedStart } from '@runtime-enforcer/api/resources/container-event';
 import { parsePolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { NEW_NODE_WAIT_MS } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { AgentCounters } from '../base/metrics.ts';
 import type { LateContainer } from '../containers/container-binder.ts';
 import type { ContainerNotices } from './binding-reporter.ts';
@@ -16,6 +18,8 @@ interface LateBindingParts {
   readonly policies: Pick<PolicySource, 'policy' | 'complete' | 'widenedAtMs'>;
   readonly notices?: ContainerNotices | undefined;
   readonly counters: AgentCounters;
+  /** When this process started, in milliseconds since 1970. It is set only if the node has had no agent before. */
+  readonly firstAgentAtMs?: number | undefined;
   /**
    * Compares the programs that a container already runs with its policies. It is called for each container that is
    * passed to `onFoundRunning` or `onPolicyLoaded`, even if the metric `containers_bound_late` does not count that
@@ -67,10 +71,21 @@ export class LateBindings {
     // Report nothing if the container was bound between its creation and its first exec, because nothing ran unchecked
     // then.
     if (container.start?.hasExecuted !== false) {
-      if (isCounted) counters.add('containers_bound_late');
+      if (isCounted && !this.#isPartOfScaleUp(container)) counters.add('containers_bound_late');
       notices?.boundLate?.(container, this.#findUncheckedStart(container));
     }
     check(container);
+  }
+
+  /**
+   * Whether a container belongs to a DaemonSet, and ran unchecked only while its node joined the cluster. Such pods do
+   * not wait for the agent of a new node, so every scale-up would raise the alert. The agent may not read its node, so
+   * the time counts from the container's start instead of the node's readiness.
+   */
+  #isPartOfScaleUp({ workload, start }: LateContainer): boolean {
+    const { firstAgentAtMs } = this.#parts;
+    if (firstAgentAtMs === undefined || start === undefined || workload.kind !== 'DaemonSet') return false;
+    return Date.now() - Math.min(start.startedMs, firstAgentAtMs) < NEW_NODE_WAIT_MS;
   }
 
   /**

@@ -72,6 +72,7 @@ interface NodeAgentParts {
   readonly identities?: IdentitySource;
   readonly initRuns?: InitRunSource;
   readonly notices?: ContainerNotices;
+  readonly firstAgentAtMs?: number | undefined;
   readonly onImplicitChanged?: (namespace: string) => void;
   /**
    * Called when the agent connects to the runtime or disconnects, when the state of the eBPF program changes, and when

@@ -86,9 +86,9 @@ export class MemoryAgent {
     return this.#process !== undefined;
   }
 
-  /** Resolves when the running containers are bound. */
-  async start(): Promise<void> {
-    if (!this.isRunning) await this.#cluster.finish(this.#start());
+  /** Resolves when the running containers are bound. With `isFirst`, the node plays one that has just joined. */
+  async start({ isFirst = false } = {}): Promise<void> {
+    if (!this.isRunning) await this.#cluster.finish(this.#start(isFirst ? Date.now() : undefined));
   }
 
   /** The maps stay, and continue to enforce. */
@@ -108,7 +108,7 @@ export class MemoryAgent {
     return await this.#cluster.finish(this.#process?.metrics.text() ?? Promise.resolve(''));
   }
 
-  async #start(): Promise<void> {
+  async #start(firstAgentAtMs: number | undefined): Promise<void> {
     const { name: nodeName, address: podIP, connection, endpoint } = this.#host;
     const options = this.#options;
     if (options.cluster === undefined) throw new Error('the flags of the agent select standalone mode');
@@ -123,6 +123,7 @@ export class MemoryAgent {
       cluster: options.cluster,
       client: connection,
       kernel,
+      firstAgentAtMs,
       violations: this.#violations,
       health: createNodeHealth().subjects,
       log: this.#log,

@@ -9,6 +9,12 @@ import type { PolicyMode } from '../../resources/container-rules.ts';
 import { formatFieldError } from '../../schema/field-error.ts';
 import { list, mapOf, object, oneOf, parseWith, text, type ValueOf } from '../../schema/validators.ts';
 
+/**
+ * How long the first agent of a new node may take, and so how long protected pods stay off that node. The scheduler
+ * prefers an empty node, so without a limit, one broken agent could keep a pod from being scheduled anywhere.
+ */
+export const NEW_NODE_WAIT_MS = 180_000;
+
 export const EXCLUSION_REASONS = [
   'Windows',
   'Fargate',
