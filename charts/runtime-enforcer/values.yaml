@@ -444,8 +444,8 @@ admission:
   unknownPolicy: warn
   # Keep the scheduler from placing a pod with a policy in protect mode on a new node until the agent of that
   # node is ready. The wait ends three minutes after the node first became ready. No pod waits while no
-  # controller is running, or if agent.nriFailopen is true. Pods on the host network, and pods in kube-system
-  # or in exemptNamespaces, never wait.
+  # controller is running, or if agent.nriFailopen is true. Pods on the host network, pods in kube-system or
+  # in exemptNamespaces, pods of DaemonSets, and pods of other schedulers than kube-scheduler never wait.
   waitForAgent: true
   # Record who runs kubectl exec and kubectl debug, so that a violation can name the user who probably caused
   # it. The webhook that records this never refuses a request.

@@ -122,3 +122,34 @@ it('does not wait again when the agent goes away, but does for another node of t
   await cluster.join('served', readyStatus());
   await expect.poll(() => cluster.awaits('served')).toBe(true);
 });
+
+it('does not credit a node with the ready agent of a deleted node of the same name', async () => {
+  const cluster = createCluster();
+  const { client } = cluster.api;
+  const agents = { resource: PODS, namespace: 'own' };
+  await cluster.join('reused', readyStatus());
+  const body = { metadata: { name: 'agent', labels: { a: 'b' } }, spec: { nodeName: 'reused' } };
+  await client.request({ method: 'POST', path: collectionPath(PODS, 'own'), body });
+  await cluster.setStatus('agent', readyStatus(), agents);
+  await cluster.start();
+  await expect.poll(() => cluster.awaits('reused')).toBe(false);
+
+  skip(1);
+  await client.request({ method: 'DELETE', path: objectPath({ resource: NODES, name: 'reused' }) });
+  await cluster.join('reused', readyStatus());
+  await expect.poll(() => cluster.awaits('reused')).toBe(true);
+
+  // The new node's kubelet starts the pod again.
+  skip(0.5);
+  await cluster.setStatus('agent', readyStatus(), agents);
+  await expect.poll(() => cluster.awaits('reused')).toBe(false);
+});
+
+it("waits on a new node, but not on an old one, while the agents' pods are not listed yet", async () => {
+  const cluster = createCluster();
+  await cluster.join('old', readyStatus());
+  skip(60);
+  cluster.api.hold(({ path }) => path.endsWith('/pods'));
+  await cluster.start();
+  expect([await cluster.awaits('first'), await cluster.awaits('old')]).toEqual([true, false]);
+});

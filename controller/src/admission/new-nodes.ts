@@ -1,18 +1,17 @@
 // Knows which nodes have just joined the cluster and still wait for their first agent. Every replica of the controller
 // keeps this cache, so that the binding of a pod to any other node costs no request.
 
-import { type AgentPlacement, findExclusion } from '@runtime-enforcer/api/status/nodes/agent-placement';
+import {
+  type AgentPlacement,
+  findExclusion,
+  NEW_NODE_WAIT_MS,
+} from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { readListedObject } from '@runtime-enforcer/kube/read-object';
 import { NODES, PODS } from '@runtime-enforcer/kube/resource-path';
 import type { View, Watches } from '../watches.ts';
 
-/**
- * How long pods wait for the agent after a node first became ready. The scheduler prefers an empty node, so without a
- * limit, one node with a broken agent could keep a pod from being scheduled anywhere.
- */
-const AGENT_WAIT_MS = 180_000;
 /**
  * A node that is older than this is not new. After a restart of the controller, only this limit tells a node that has
  * become ready for the first time from one that has rebooted.
@@ -28,6 +27,12 @@ interface KnownNode {
   readonly needsAgent: boolean;
 }
 
+interface ReadyAgent {
+  readonly nodeName: string;
+  /** When the pod was created or became ready, whichever is later, in milliseconds since 1970. */
+  readonly sinceMs: number;
+}
+
 interface NewNodesOptions {
   readonly client: ApiClient;
   readonly watches: Watches;
@@ -41,8 +46,7 @@ interface NewNodesOptions {
 export class NewNodes {
   readonly #options: NewNodesOptions;
   readonly #nodes: View<KnownNode>;
-  /** The node of each agent pod that is ready. */
-  readonly #readyAgents: View<string, 'node'>;
+  readonly #readyAgents: View<ReadyAgent, 'node'>;
   /** The UIDs of the nodes that have had a ready agent. On such a node, the gate makes containers wait instead. */
   readonly #servedNodes = new Set<string | undefined>();
 
@@ -50,43 +54,45 @@ export class NewNodes {
     this.#options = options;
     const { watches, namespace, agentSelector } = options;
     this.#nodes = watches.view({ resource: NODES, transform: (node) => this.#toKnownNode(node) });
-    this.#readyAgents = watches.view<string, 'node'>({
+    this.#readyAgents = watches.view<ReadyAgent, 'node'>({
       resource: PODS,
       namespace,
       labelSelector: agentSelector,
-      transform: toNodeOfReadyPod,
-      indexes: { node: (nodeName) => [nodeName] },
+      transform: toReadyAgent,
+      indexes: { node: ({ nodeName }) => [nodeName] },
     });
     this.#nodes.onChange(({ type, key, value }) => {
       if (type === 'deleted') this.#servedNodes.delete(value.uid);
       else this.#noteAgentOf(key);
     });
-    this.#readyAgents.onChange(({ value: nodeName }) => this.#noteAgentOf(nodeName));
+    this.#readyAgents.onChange(({ value }) => this.#noteAgentOf(value.nodeName));
   }
 
   /**
-   * Returns whether protected pods must still stay off a node, because the node is new and has had no ready agent.
+   * Returns whether protected pods must still stay off a node, because the node is new and has had no ready agent. That
+   * is assumed for every new node until the agents' pods have been listed.
    * @throws ApiError or ConnectionError if the node is not cached and cannot be read
    */
   async awaitsAgent(nodeName: string, signal: AbortSignal): Promise<boolean> {
-    if (!this.#readyAgents.isSynced() || this.#hasReadyAgent(nodeName)) return false;
     const node = this.#nodes.get(nodeName) ?? (await this.#read(nodeName, signal));
     if (node?.needsAgent !== true || this.#servedNodes.has(node.uid)) return false;
+    if (this.#hasReadyAgent(nodeName, node)) return false;
     const nowMs = Date.now();
     const readyMs = nowMs - (node.firstReadyAtMs ?? nowMs);
-    return nowMs - node.createdAtMs < NEW_NODE_MS && readyMs < AGENT_WAIT_MS;
+    return nowMs - node.createdAtMs < NEW_NODE_MS && readyMs < NEW_NODE_WAIT_MS;
   }
 
-  #hasReadyAgent(nodeName: string): boolean {
-    return this.#readyAgents.byIndex('node', nodeName).length > 0;
+  /** The agent's pod of a deleted node with the same name can remain for a while, and still say that it is ready. */
+  #hasReadyAgent(nodeName: string, { createdAtMs }: KnownNode): boolean {
+    return this.#readyAgents.byIndex('node', nodeName).some(({ sinceMs }) => sinceMs >= createdAtMs);
   }
 
   #noteAgentOf(nodeName: string): void {
     const node = this.#nodes.get(nodeName);
-    if (node !== undefined && this.#hasReadyAgent(nodeName)) this.#servedNodes.add(node.uid);
+    if (node !== undefined && this.#hasReadyAgent(nodeName, node)) this.#servedNodes.add(node.uid);
   }
 
-  /** The pod of a DaemonSet can be bound to a node before the watch has delivered that node. */
+  /** The scheduler can know a node before the watch has delivered that node. */
   async #read(name: string, signal: AbortSignal): Promise<KnownNode | undefined> {
     const node = await readListedObject(this.#options.client, { resource: NODES, name }, { signal });
     return node && this.#toKnownNode(node);
@@ -120,7 +126,10 @@ function findReadyTime({ status }: KubeObject): number | undefined {
   return sinceMs < Date.now() ? sinceMs : Date.now();
 }
 
-function toNodeOfReadyPod(pod: KubeObject): string | undefined {
+function toReadyAgent(pod: KubeObject): ReadyAgent | undefined {
   const nodeName = isJsonObject(pod['spec']) ? pod['spec']['nodeName'] : undefined;
-  return typeof nodeName === 'string' && findReadyTime(pod) !== undefined ? nodeName : undefined;
+  const readyAtMs = findReadyTime(pod);
+  if (typeof nodeName !== 'string' || readyAtMs === undefined) return undefined;
+  // The creation time comes from the API server's clock, and so is reliable even if the node's clock is behind.
+  return { nodeName, sinceMs: Math.max(readyAtMs, Date.parse(String(pod.metadata['creationTimestamp']))) };
 }

@@ -17,10 +17,14 @@ import type { Watches } from '../watches.ts';
 const MAX_CACHED_PODS = 2_000;
 const MAX_CACHED_CHARACTERS = 4_096;
 
+const DEFAULT_SCHEDULER = 'default-scheduler';
+
 /** The facts of a pod that decide whether it waits for the agent of a new node. */
 export interface UnscheduledPod extends ReviewedTemplate {
   readonly uid: string | undefined;
   readonly isExempt: boolean;
+  /** Whether the pod has the `schedulerName` that belongs to kube-scheduler, under whichever user that runs. */
+  readonly hasDefaultScheduler: boolean;
   /** Whether a cluster policy selected the pod's namespace when the pod was created. */
   readonly isUnderClusterPolicy: boolean;
 }
@@ -70,14 +74,20 @@ export class UnscheduledPods {
 
   #toUnscheduledPod({ metadata, spec }: KubeObject): UnscheduledPod {
     const { namespace = '', uid, labels = {}, annotations = {} } = metadata;
-    const hostNetwork = isJsonObject(spec) && spec['hostNetwork'] === true;
+    const { hostNetwork, schedulerName = DEFAULT_SCHEDULER } = isJsonObject(spec) ? spec : {};
     // A static pod is never bound, because it does not pass through the scheduler.
-    const pod = { namespace, labels: new Map(Object.entries(labels)), isStatic: false, hostNetwork };
+    const pod = {
+      namespace,
+      labels: new Map(Object.entries(labels)),
+      isStatic: false,
+      hostNetwork: hostNetwork === true,
+    };
     const { exemptNamespaces } = this.#options;
     return {
       namespace,
       uid,
       isExempt: isExemptFromGate(pod, { exemptNamespaces, hasAgentAnswered: false }),
+      hasDefaultScheduler: schedulerName === DEFAULT_SCHEDULER,
       isUnderClusterPolicy: MANAGED_POLICY_ANNOTATION in annotations,
       workload: workloadOfPod(toOwnedPod(metadata)),
       // The empty label says that this pod has no policy of its own. It is too late for `binding.autoBind` to give it one.

@@ -11,7 +11,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { SILENT_LOG } from '../testing/silent.ts';
 import { createKnownPolicies } from './known-policies.ts';
 import { UnscheduledPods } from './unscheduled-pods.ts';
-import { createBindingAdmission } from './wait-for-agent.ts';
+import { createBindingAdmission, markUnschedulable } from './wait-for-agent.ts';
 import { Watches } from '../watches.ts';
 
 const NAMESPACE = 'shop';
@@ -51,7 +51,7 @@ function createCluster() {
     });
 
   /** Returns whether the binding is allowed, and how many requests the webhook sent for it. */
-  async function bind({ metadata: { name, uid } }: KubeObject) {
+  async function bind({ metadata: { name, uid } }: KubeObject, username = USER.username) {
     const before = api.requests.length;
     const object = { metadata: { name, ...(uid !== undefined && { uid }) }, target: { name: 'new' } };
     const request = {
@@ -59,7 +59,7 @@ function createCluster() {
       kind: 'Binding',
       namespace: NAMESPACE,
       name,
-      user: USER,
+      user: { ...USER, username },
       object,
       oldObject: undefined,
     };
@@ -158,4 +158,52 @@ it('holds back a pod whose cached policy has been deleted', async () => {
   await cluster.start();
   cluster.api.remove(objectPath({ resource: WORKLOAD_POLICIES, namespace: NAMESPACE, name: 'monitor' }));
   await expect.poll(() => cluster.bind(pod)).toEqual({ allowed: false, requests: 1 });
+});
+
+it.each([
+  ['yunikorn', 'system:serviceaccount:yunikorn:yunikorn-admin', true],
+  ['gke.io/optimize-utilization-scheduler', 'system:kube-scheduler', false],
+  ['default-scheduler', 'aksService', false],
+])('refuses only a scheduler that is known to try again: %s', async (schedulerName, username, allowed) => {
+  const cluster = createCluster();
+  await cluster.start();
+  const pod = cluster.api.put(cluster.podPath('driver'), {
+    metadata: { labels: { [POLICY_LABEL]: 'protect' } },
+    spec: { schedulerName, containers: [{ name: 'app', image: 'etl' }] },
+  });
+  expect(await cluster.bind(pod, username)).toMatchObject({ allowed });
+});
+
+it.each([
+  ['DaemonSet', true],
+  ['StatefulSet', false],
+])('decides on the pod of a %s', async (kind, allowed) => {
+  const cluster = createCluster();
+  await cluster.start();
+  const ownerReferences = [{ apiVersion: 'apps/v1', kind, name: 'logs', uid: '1', controller: true }];
+  const pod = cluster.api.put(cluster.podPath('logs-0'), {
+    metadata: { labels: { [POLICY_LABEL]: 'protect' }, ownerReferences },
+    spec: { containers: [{ name: 'app', image: 'logs' }] },
+  });
+  expect(await cluster.bind(pod)).toMatchObject({ allowed });
+});
+
+it.each([
+  ['Unschedulable', [{ op: 'replace', path: '/status/conditions/0/reason', value: 'Unschedulable' }]],
+  ['SchedulerError', undefined],
+  [undefined, undefined],
+])('marks a refused pod as unschedulable only if it was so before: %s', (reason, patch) => {
+  const toPod = (conditions: object[]) => ({ metadata: { name: 'web' }, status: { conditions } });
+  const message = 'this pod waits for the agent of Runtime Enforcer';
+  const verdict = markUnschedulable({
+    uid: '1',
+    kind: 'Pod',
+    operation: 'UPDATE',
+    namespace: NAMESPACE,
+    name: 'web',
+    user: USER,
+    object: toPod([{ type: 'PodScheduled', reason: 'SchedulerError', message }]),
+    oldObject: toPod(reason === undefined ? [] : [{ type: 'PodScheduled', reason }]),
+  });
+  expect(verdict).toEqual({ allowed: true, patch });
 });

@@ -51,6 +51,11 @@ describe('the window on new and rebooted nodes', () => {
       /^New nodes: .*unchecked.*set the chart's value startupTaint.enabled.*\nRebooted nodes that the gate does not cover: .*unchecked.*requireNriPlugin.*replace 1 pod\.$/,
     ],
     [
+      'the wait for the agent of a new node',
+      { ...controller('--admission-wait-for-agent'), boundPods: known([workload()]) },
+      /^New nodes: Protected pods wait up to three minutes.* DaemonSets.* other schedulers.*unchecked.*startupTaint.enabled/,
+    ],
+    [
       'the taint alone',
       { ...TAINTING, boundPods: known([workload()]) },
       /^New nodes: Pods wait .* taint example.org\/new.*\nRebooted nodes that the gate does not cover: Pods can restart before the agent, and then run unchecked/,

@@ -115,9 +115,14 @@ function adviseOnEarlyStarts(facts: ClusterFacts): readonly string[] {
       : `. That does not apply to ${counted(early.length, 'pod')} that a node may need before its agent can start`;
   const required = `Pods wait for the agent if NRI's validator is enabled in the container runtime, which "doctor --nodes" checks${essential}`;
   if (isRequired && taint === undefined) return [`New and rebooted nodes: ${required}.`];
+  const containers = itemsOf(facts.controllers)[0]?.spec?.containers ?? [];
+  const waits = containers.some(({ args }) => args?.includes('--admission-wait-for-agent') === true);
+  const unchecked = waits
+    ? 'Protected pods wait up to three minutes for the agent. The pods of DaemonSets, and those of other schedulers than kube-scheduler, do not wait, and can run unchecked'
+    : 'Pods can start before the agent, and then run unchecked';
   const joining =
     taint === undefined
-      ? "Pods can start before the agent, and then run unchecked. To prevent that, set the chart's value startupTaint.enabled, and give new nodes the startup taint"
+      ? `${unchecked}. To prevent that, set the chart's value startupTaint.enabled, and give new nodes the startup taint`
       : `Pods wait for the agent if the node joins with the taint ${taint}, unless they tolerate that taint`;
   const withGate = findNodesWithGate(facts);
   if (itemsOf(facts.nodes).every(({ metadata }) => withGate.has(metadata.name)))

@@ -3,11 +3,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { CLUSTER_WORKLOAD_POLICIES, WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { builtInType } from '@runtime-enforcer/api/resources/workload-type';
 import { collectionPath, NODES, objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
-import { type FakeKubelets, startFakeKubelets } from '../../harness/control-plane/fake-kubelets.ts';
+import { type FakeKubelets, joinNode, startFakeKubelets } from '../../harness/control-plane/fake-kubelets.ts';
 import {
   CONTROLLER_NAMESPACE,
   type ControllerFixture,
@@ -121,7 +122,13 @@ async function setAgentReady(node: string, status: 'True' | 'False'): Promise<vo
   await setReady(objectPath({ ...referenceOf(key), subresource: 'status' }), status);
 }
 
-const waitsFor = (node: string) => new RegExp(`^Unschedulable: .*waits for the agent .* new node "${node}"`);
+/** A pod has the reason `Unschedulable` only if it found no node before the new node joined. */
+const waitsFor = (node: string, reason = '(Unschedulable|SchedulerError)') =>
+  new RegExp(`^${reason}: .*waits for the agent .* new node "${node}"`);
+
+async function untilUnschedulable(keys: readonly string[]): Promise<void> {
+  for (const key of keys) await expect.poll(() => placeOf(key)).toMatch(/^Unschedulable: 0\//);
+}
 
 it('schedules protected pods when the agent of a new node is ready, and all other pods at once', async () => {
   const waiting = ['shop/protected', 'covered/first', 'shop/tolerant', 'shop/before-its-policy'];
@@ -131,9 +138,10 @@ it('schedules protected pods when the agent of a new node is ready, and all othe
     spec: { tolerations: [{ operator: 'Exists' }] },
   });
   await createPod('shop/before-its-policy', 'late', { labels: { [POLICY_LABEL]: 'missing' } });
+  await createPod('covered/first', 'late');
+  await untilUnschedulable(waiting);
   await kubelets.join('late');
   await setAgentReady('late', 'False');
-  await createPod('covered/first', 'late');
   const passing = {
     'shop/plain': {},
     'shop/monitored': { labels: { [POLICY_LABEL]: 'monitor' } },
@@ -143,13 +151,73 @@ it('schedules protected pods when the agent of a new node is ready, and all othe
   for (const [key, more] of Object.entries(passing)) await createPod(key, 'late', more);
 
   for (const key of Object.keys(passing)) await expect.poll(() => placeOf(key)).toBe('late');
-  for (const key of waiting) await expect.poll(() => placeOf(key)).toMatch(waitsFor('late'));
+  for (const key of waiting) await expect.poll(() => placeOf(key)).toMatch(waitsFor('late', 'Unschedulable'));
   await sleep(AGENT_LATE_MS);
   // Autoscalers must see this reason after every attempt of the scheduler.
-  for (const key of waiting) expect(await placeOf(key)).toMatch(waitsFor('late'));
+  for (const key of waiting) expect(await placeOf(key)).toMatch(waitsFor('late', 'Unschedulable'));
+
+  await createPod('shop/never-unschedulable', 'late', { labels: PROTECTED });
+  await expect.poll(() => placeOf('shop/never-unschedulable')).toMatch(waitsFor('late', 'SchedulerError'));
 
   await setAgentReady('late', 'True');
-  for (const key of waiting) await expect.poll(() => placeOf(key)).toBe('late');
+  for (const key of [...waiting, 'shop/never-unschedulable'])
+    await expect.poll(() => placeOf(key)).toBe('late');
+});
+
+it('binds the pod of a scheduler that may not try again', async () => {
+  await kubelets.join('batch');
+  await createPod('shop/driver', 'batch', { labels: PROTECTED, spec: { schedulerName: 'yunikorn' } });
+  const path = objectPath({ ...referenceOf('shop/driver'), subresource: 'binding' });
+  await plane.admin.client.request({
+    method: 'POST',
+    path,
+    body: { metadata: { name: 'driver' }, target: { name: 'batch' } },
+  });
+  expect(await placeOf('shop/driver')).toBe('batch');
+});
+
+it('gives a protected DaemonSet its place on each of ten new nodes that pending pods fill', async () => {
+  const { client } = plane.admin;
+  const nodes = Array.from({ length: 10 }, (_, index) => `full-${index}`);
+  const requesting = (cpu: string) => ({
+    containers: [{ name: 'app', image: 'app', resources: { requests: { cpu } } }],
+  });
+  const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In', values: nodes }];
+  const spec = {
+    ...requesting('100m'),
+    tolerations: [{ operator: 'Exists' }],
+    affinity: {
+      nodeAffinity: {
+        requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions }] },
+      },
+    },
+  };
+  const template = { metadata: { labels: { ...PROTECTED, app: 'logs' } }, spec };
+  await client.request({
+    method: 'POST',
+    path: collectionPath(builtInType('DaemonSet'), 'shop'),
+    body: { metadata: { name: 'logs' }, spec: { selector: { matchLabels: { app: 'logs' } }, template } },
+  });
+  const nodesOf = async (labelSelector: string) => {
+    const list = await client.request({ path: collectionPath(PODS, 'shop'), query: { labelSelector } });
+    return (list as { items: Pod[] }).items.flatMap((pod) => pod.spec.nodeName ?? []);
+  };
+
+  for (const node of nodes) {
+    for (let index = 0; index < 9; index++)
+      await createPod(`shop/${node}-${index}`, node, { labels: { fills: node }, spec: requesting('500m') });
+    await createPod(`shop/${node}-protected`, node, { labels: PROTECTED });
+    await untilUnschedulable([`shop/${node}-protected`]);
+    // A real node is not ready at first, and the DaemonSet's pod is the only one that tolerates that.
+    await joinNode(client, node, [], { conditions: [{ type: 'Ready', status: 'False' }] });
+    await expect.poll(() => nodesOf('app=logs')).toContain(node);
+    await setReady(objectPath({ resource: NODES, name: node, subresource: 'status' }), 'True');
+    await expect.poll(() => nodesOf(`fills=${node}`)).toHaveLength(7);
+    await expect.poll(() => placeOf(`shop/${node}-protected`)).toMatch(waitsFor(node, 'Unschedulable'));
+    await setAgentReady(node, 'True');
+  }
+  for (const node of nodes) await expect.poll(() => placeOf(`shop/${node}-protected`)).toBe(node);
+  expect((await nodesOf('app=logs')).sort()).toEqual(nodes);
 });
 
 it('does not wait on a node that is meant to have no agent', async () => {
