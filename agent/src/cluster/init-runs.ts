@@ -172,10 +172,9 @@ export class InitRuns implements InitRunSource {
   }
 
   #use({ namespace, podName, podUid }: PodNames): FollowedPod {
-    const pod = this.#pods.get(podUid) ?? { history: new InitHistory(), reads: 0 };
+    const pod = this.#pods.getOrInsertComputed(podUid, () => ({ history: new InitHistory(), reads: 0 }));
     pod.names ??= { namespace, podName, podUid };
     pod.unusedSinceMs = undefined;
-    this.#pods.set(podUid, pod);
     return pod;
   }
 

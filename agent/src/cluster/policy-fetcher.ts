@@ -82,8 +82,7 @@ export class PolicyFetcher {
    * promise does not wait for the retries: it resolves after the next attempt, even a failed one. Never rejects.
    */
   fetch(key: string, urgency: Urgency): Promise<void> {
-    const attempt = this.#attempts.get(key) ?? Promise.withResolvers<undefined>();
-    this.#attempts.set(key, attempt);
+    const attempt = this.#attempts.getOrInsertComputed(key, () => Promise.withResolvers<undefined>());
     if (urgency === 'urgent') {
       this.#urgent.add(key);
       this.#turns.hurry(parsePolicyKey(key).namespace, key);

@@ -62,9 +62,7 @@ export class PolicyNeeds {
    * Unlike `neededIn`, it also returns them if this node has no pod in the namespace.
    */
   selectionOf(namespace: string): readonly ListedPolicy[] {
-    const selection = this.#selections.get(namespace) ?? this.#select(namespace);
-    this.#selections.set(namespace, selection);
-    return selection;
+    return this.#selections.getOrInsertComputed(namespace, () => this.#select(namespace));
   }
 
   /**

@@ -46,8 +46,7 @@ export class RequestScheduler {
 
   /** Resolves when the request for the policy `key` may be sent. Only one request for each key may be waiting. */
   take(namespace: string, key: string, urgency: Urgency): Promise<EndTurn> {
-    const lane = this.#lanes.get(namespace) ?? createLane();
-    this.#lanes.set(namespace, lane);
+    const lane = this.#lanes.getOrInsertComputed(namespace, createLane);
     const turn = Promise.withResolvers<EndTurn>();
     lane.waiting[urgency].set(key, turn.resolve);
     this.#dispatch();

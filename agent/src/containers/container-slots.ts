@@ -216,8 +216,7 @@ export class ContainerSlots {
    * the `cgroups` map. The entry in the map of mount namespaces is checked only if the container's cgroup is unknown.
    */
   holds(slot: Slot): boolean {
-    const entries = this.#expectedEntries.get(slot) ?? this.#entriesOf(slot);
-    this.#expectedEntries.set(slot, entries);
+    const entries = this.#expectedEntries.getOrInsertComputed(slot, () => this.#entriesOf(slot));
     return entries.every(({ map, key, value }) => map.holds(key, value));
   }
 

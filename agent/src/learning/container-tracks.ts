@@ -183,8 +183,7 @@ export function createContainerTracks({ counters }: { readonly counters: AgentCo
       if (track.proposal === proposal) return;
       leave(track);
       track.proposal = proposal;
-      const others = byProposal.get(proposal) ?? new Set<Track>();
-      byProposal.set(proposal, others.add(track));
+      byProposal.getOrInsertComputed(proposal, () => new Set()).add(track);
     },
     ofProposal: (proposal) => [...(byProposal.get(proposal) ?? [])],
     all: () => tracks.values(),

@@ -114,11 +114,8 @@ export function createLearnerWithOutput(
    * interpreters. They are added to the record of `anchor`, the first program that was learned for the container.
    */
   const states = new Map<string, { readonly files: ContainerFiles; anchor?: Followed | undefined }>();
-  const stateOf = ({ containerId }: BoundContainer) => {
-    const state = states.get(containerId) ?? { files: createContainerFiles() };
-    states.set(containerId, state);
-    return state;
-  };
+  const stateOf = ({ containerId }: BoundContainer) =>
+    states.getOrInsertComputed(containerId, () => ({ files: createContainerFiles() }));
   const sampler = createProcessSampler({
     read: async (container) => await readOwnProcesses(container.pid, await readRunning(container)),
     onFailure: (err) => log.warn({ err }, 'reading the processes of a container failed; will retry'),

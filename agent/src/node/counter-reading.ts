@@ -197,9 +197,7 @@ export class CounterReading {
     // no notification for those, so the container would not be read again soon. Add it to the next reading, which shows
     // whether the records of those violations were lost.
     if (!this.#hasRead && entry.mode !== undefined) this.#toReadAgain.add(entry.slot);
-    const counts = this.#changedCounts.get(slotKey(entry)) ?? new Map<RecordKey, SeenEntry>();
-    counts.set(entry.key, entry);
-    this.#changedCounts.set(slotKey(entry), counts);
+    this.#changedCounts.getOrInsertComputed(slotKey(entry), () => new Map()).set(entry.key, entry);
   }
 
   #withTotal(containerSlot: ContainerSlot): SlotTotal {

@@ -239,9 +239,7 @@ function commandIn(text: Buffer): ExecutablePath | undefined {
 /** Adds `entry` to the list with this ID. Returns false, and adds nothing, if `entry` is undefined. */
 function append<T>(lists: Map<number, T[]>, id: number, entry: T | undefined): boolean {
   if (entry === undefined) return false;
-  const list = lists.get(id);
-  if (list === undefined) lists.set(id, [entry]);
-  else list.push(entry);
+  lists.getOrInsert(id, []).push(entry);
   return true;
 }
 

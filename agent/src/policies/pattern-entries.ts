@@ -86,9 +86,7 @@ export function parsePatternEntry(text: Buffer): PathPattern | undefined {
 const byteStrings = new WeakMap<readonly PathPattern[], readonly string[]>();
 
 function toByteStrings(patterns: readonly PathPattern[]): readonly string[] {
-  const decoded = byteStrings.get(patterns) ?? patterns.map((pattern) => toByteString(pattern));
-  byteStrings.set(patterns, decoded);
-  return decoded;
+  return byteStrings.getOrInsertComputed(patterns, () => patterns.map((pattern) => toByteString(pattern)));
 }
 
 /**

@@ -93,10 +93,9 @@ export class ViolationExporter {
     this.#emit(toViolationEvent(violation, occurrences));
     if (outcomeOf(violation) !== 'denied') return;
     const key = execKey(violation);
-    const denials = this.#denied.get(key) ?? [];
+    const denials = this.#denied.getOrInsert(key, []);
     const { policyName } = violation;
     denials.push({ policyName, traits: traitsOf(violation), occurrences, paired: new Map() });
-    this.#denied.set(key, denials);
   }
 
   /**

@@ -32,8 +32,9 @@ export function createViolationLog(options: {
   const keysByContainer = new Map<string, Map<string, string>>();
 
   const remember = (violation: NodeViolation, key: string): void => {
-    const keys = keysByContainer.get(violation.containerId) ?? new Map<string, string>();
-    keysByContainer.set(violation.containerId, keys.set(nodeViolationKey(violation), key));
+    keysByContainer
+      .getOrInsertComputed(violation.containerId, () => new Map())
+      .set(nodeViolationKey(violation), key);
   };
   for (const [key, violation] of log.values()) remember(violation, key);
 

@@ -74,11 +74,10 @@ export function createViolationTracker(options: {
     const { containerId } = container;
     const { key: policy = '', generation = 0 } = policyAt(container, slot) ?? {};
     const fields = toContainerFields(container, policy, nodeName);
-    const policies = tracked.get(containerId) ?? {
+    const policies = tracked.getOrInsertComputed(containerId, () => ({
       byPolicy: new Map<string, Tracked>(),
       endedAtMs: undefined,
-    };
-    tracked.set(containerId, policies);
+    }));
     let known = policies.byPolicy.get(policy);
     if (known === undefined) {
       const violations = new ContainerViolations(fields, options.source);
@@ -167,9 +166,7 @@ export function createViolationTracker(options: {
     },
     recover(violations) {
       for (const violation of violations) {
-        const known = recovered.get(violation.containerId);
-        if (known === undefined) recovered.set(violation.containerId, [violation]);
-        else known.push(violation);
+        recovered.getOrInsert(violation.containerId, []).push(violation);
       }
     },
   };

@@ -186,9 +186,10 @@ const wantedHashes = new WeakMap<ClusterWorkloadPolicy, Map<string, WantedHashes
  * Returns whether a copy is up to date: it belongs to this cluster policy, and has its current rules for the namespace.
  */
 export function isCopyOf(copy: CachedCopy, policy: ClusterWorkloadPolicy): boolean {
-  const byNamespace =
-    wantedHashes.get(policy) ?? new Map(Array.from(distinctNamespaces(policy), (each) => [each, undefined]));
-  wantedHashes.set(policy, byNamespace);
+  const byNamespace = wantedHashes.getOrInsertComputed(
+    policy,
+    () => new Map(Array.from(distinctNamespaces(policy), (each) => [each, undefined])),
+  );
   const namespace = byNamespace.has(copy.namespace) ? copy.namespace : WITHOUT_EXCEPTIONS;
   let hashes = byNamespace.get(namespace);
   if (hashes === undefined) {

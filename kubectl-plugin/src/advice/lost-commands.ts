@@ -36,8 +36,7 @@ const knownGaps = new WeakMap<WorkloadPolicy, EvidenceGaps>();
  */
 export function hasLostCommands(subject: Subject, covered: readonly AdvisedExec[]): boolean {
   const { policy, scope } = subject;
-  const gaps = knownGaps.get(policy) ?? new EvidenceGaps(policy.status, policy.spec);
-  knownGaps.set(policy, gaps);
+  const gaps = knownGaps.getOrInsertComputed(policy, () => new EvidenceGaps(policy.status, policy.spec));
   if (gaps.isUntracked || covered.some(isOnlyCounted)) return true;
   return gaps
     .listLosses()

@@ -1,13 +1,9 @@
-/** Returns a function that caches the result of `compute` for each key, unless that result is undefined or null. */
+/** Returns a function that caches the result of `compute` for each key. */
 export function memoize<Key, Result>(
   compute: (key: Key) => Result,
-  known: { get(key: Key): Result | undefined; set(key: Key, result: Result): unknown } = new Map(),
+  known: Pick<Map<Key, Result>, 'getOrInsertComputed'> = new Map(),
 ): (key: Key) => Result {
-  return (key) => {
-    const result = known.get(key) ?? compute(key);
-    known.set(key, result);
-    return result;
-  };
+  return (key) => known.getOrInsertComputed(key, compute);
 }
 
 /** Like {@link memoize}, but forgets each result together with its object. The object must not be changed afterwards. */

@@ -105,7 +105,7 @@ function impersonationOf(flags: KubeFlags): Impersonation | undefined {
     const equals = pair.indexOf('=');
     if (equals < 1) throw new UsageError(`--as-user-extra: ${quote(pair)} is not of the form key=value`);
     const key = pair.slice(0, equals);
-    extra.set(key, [...(extra.get(key) ?? []), pair.slice(equals + 1)]);
+    extra.getOrInsert(key, []).push(pair.slice(equals + 1));
   }
   return { user, groups: asGroup, extra, uid: asUid };
 }

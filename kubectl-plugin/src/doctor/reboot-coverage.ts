@@ -29,9 +29,7 @@ export function findRebootCoverage(facts: ClusterFacts): ReadonlyMap<RebootCover
     const samples = itemsOf(parseMetrics(facts.agentMetrics.get(objectKey(agent))));
     const coverage = samples.find(({ name }) => name === 'gate_reboot_info')?.labels.get('coverage');
     if (!isCoverage(coverage)) continue;
-    const alike = agents.get(coverage) ?? [];
-    alike.push(agent);
-    agents.set(coverage, alike);
+    agents.getOrInsert(coverage, []).push(agent);
   }
   return agents;
 }

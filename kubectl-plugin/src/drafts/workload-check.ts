@@ -126,7 +126,7 @@ async function checkWorkload(
     }
     const user = analysis && { image: source.image, source, analysis };
     for (const written of policies.flatMap(({ policy }) => writtenRulesOf(policy, container)))
-      users.set(written, [...(users.get(written) ?? []), user]);
+      users.getOrInsert(written, []).push(user);
   }
   return findings;
 }

@@ -150,9 +150,7 @@ export function runPolicyTest(test: PolicyTest, policy: TestedPolicy, nowMs: num
   const specs = new Map<string, WorkloadPolicySpec>();
   const specIn = (namespace = WITHOUT_EXCEPTIONS): WorkloadPolicySpec => {
     if (policy.kind === 'namespaced') return policy.spec;
-    const spec = specs.get(namespace) ?? toPolicyCopy(policy.policy, namespace).spec;
-    specs.set(namespace, spec);
-    return spec;
+    return specs.getOrInsertComputed(namespace, () => toPolicyCopy(policy.policy, namespace).spec);
   };
   const cases: PolicyTestCase[] = [];
   const { mode: policyMode } = specIn(test.namespace);

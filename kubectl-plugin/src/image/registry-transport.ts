@@ -71,9 +71,7 @@ export async function createRegistryTransport(
 
   function dispatcherFor(url: URL): Dispatcher {
     const proxy = proxyFromEnvironment(url.href, environment);
-    const dispatcher = dispatchers.get(proxy) ?? createDispatcher(proxy, tls);
-    dispatchers.set(proxy, dispatcher);
-    return dispatcher;
+    return dispatchers.getOrInsertComputed(proxy, () => createDispatcher(proxy, tls));
   }
 
   return {

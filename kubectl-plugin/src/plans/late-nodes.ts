@@ -86,7 +86,7 @@ export async function areCopiesInForce(
     if (status.phase === 'Ready') continue;
     if (!mayLeaveOutLateNodes(status, {})) return false;
     for (const { nodeName } of listLateNodes(status))
-      namespacesByNode.set(nodeName, (namespacesByNode.get(nodeName) ?? new Set()).add(metadata.namespace));
+      namespacesByNode.getOrInsertComputed(nodeName, () => new Set()).add(metadata.namespace);
   }
   for (const [nodeName, namespaces] of namespacesByNode) {
     const query = { fieldSelector: `spec.nodeName=${nodeName}` };

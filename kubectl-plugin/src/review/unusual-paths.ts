@@ -18,7 +18,7 @@ export function findUnusualPaths(proposal: WorkloadPolicyProposal): ReadonlyMap<
     const reason = reasonOf(path);
     const allowed = proposal.spec.rulesByContainer.get(containerName)?.executables.allowed ?? [];
     if (reason === undefined || !allowed.includes(executablePath)) continue;
-    unusual.set(containerName, [...(unusual.get(containerName) ?? []), `${executablePath} (${reason})`]);
+    unusual.getOrInsert(containerName, []).push(`${executablePath} (${reason})`);
   }
   return unusual;
 }

@@ -81,7 +81,7 @@ function editRules(
   const { spec } = uncheckedPolicy(object);
   const defaults = parseWith(containerRules, spec?.defaultRules);
   let rules = defaults.ok ? writtenRules({ rulesByContainer: before, defaultRules: defaults.value }) : before;
-  const changed = new Map<string, readonly string[]>();
+  const changed = new Map<string, string[]>();
   const stored = { ...recordOf(spec?.rulesByContainer) };
   for (const change of changes) {
     const { container } = change;
@@ -89,7 +89,7 @@ function editRules(
     if (!result.ok) throw refusalError(result.refusal, object.metadata.name, container);
     if (result.changed.length === 0) continue;
     ({ rules } = result);
-    changed.set(container, [...(changed.get(container) ?? []), ...result.changed]);
+    changed.getOrInsert(container, []).push(...result.changed);
     stored[container] = rules.get(container);
   }
   const { [OTHER_CONTAINERS]: defaultRules, ...rulesByContainer } = stored;

@@ -226,8 +226,7 @@ export function createWorkQueue(options: WorkQueueOptions): WorkQueue {
         await running.get(key)?.done;
         return;
       }
-      const flush = flushes.get(key) ?? Promise.withResolvers<undefined>();
-      flushes.set(key, flush);
+      const flush = flushes.getOrInsertComputed(key, () => Promise.withResolvers<undefined>());
       running.get(key)?.skipWait();
       add(key);
       await flush.promise;

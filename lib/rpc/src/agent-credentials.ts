@@ -69,11 +69,7 @@ export class AgentCredentials extends ChannelCredentials {
 const contexts = new WeakMap<KeyPair, SecureContext>();
 
 function secureContextOf(pair: KeyPair): SecureContext {
-  const known = contexts.get(pair);
-  if (known !== undefined) return known;
-  const context = createSecureContext(toTlsOptions(pair));
-  contexts.set(pair, context);
-  return context;
+  return contexts.getOrInsertComputed(pair, () => createSecureContext(toTlsOptions(pair)));
 }
 
 async function secure(

@@ -201,10 +201,8 @@ async function carryOverLists(
   const add = (table: number, key: Uint8Array, value: Uint8Array): void => {
     const list = readU32(key);
     if (!wanted.has(list)) return;
-    const known = lists.get(list);
     if (table < 0) left.add(list);
-    else if (known === undefined) lists.set(list, [{ table, key, value }]);
-    else known.push({ table, key, value });
+    else lists.getOrInsert(list, []).push({ table, key, value });
   };
   for (const { map } of from.allowed) {
     for (const [key, value] of pairsOf(await map.entries())) {

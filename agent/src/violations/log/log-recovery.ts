@@ -198,8 +198,7 @@ class Replay<T> {
    * so that nothing is counted twice, and the method returns false.
    */
   #addEntry(entry: KeptEntry<T>, previousSequence: number | undefined): boolean {
-    const chain = this.#chains.get(entry.key) ?? [];
-    this.#chains.set(entry.key, chain);
+    const chain = this.#chains.getOrInsert(entry.key, []);
     // `chain` has the earlier entries with the same key, and `previousSequence` is the last of them that the controller
     // had read. The entries after that one were replaced before they were read, so they are dropped.
     while ((chain.at(-1)?.sequence ?? 0) > (previousSequence ?? 0)) chain.pop();

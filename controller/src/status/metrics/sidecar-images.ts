@@ -20,9 +20,7 @@ export function findSidecarUsers<T extends WorkloadImages>(workloads: readonly T
     const isProxyFirst = secondImages.size >= MIN_PROXIED_IMAGES && !secondImages.has(undefined);
     for (const workload of group) {
       for (const image of workload.repositories.toSpliced(isProxyFirst ? 1 : 0, 1)) {
-        const known = users.get(image) ?? [];
-        known.push(workload);
-        users.set(image, known);
+        users.getOrInsert(image, []).push(workload);
       }
     }
   }

@@ -75,8 +75,6 @@ export class TemporaryMonitors {
         ? policy
         : this.#readClusterPolicies().find(({ metadata }) => metadata.name === manager);
     if (holder === undefined) return new Authorships(undefined);
-    const grants = this.#grants.get(holder) ?? new Authorships(holder);
-    this.#grants.set(holder, grants);
-    return grants;
+    return this.#grants.getOrInsertComputed(holder, () => new Authorships(holder));
   }
 }

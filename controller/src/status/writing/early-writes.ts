@@ -170,9 +170,10 @@ type WorkloadViolation = ViolationIdentity & Pick<ViolationRecord, 'workloadKind
  * recorded, or a rule on callers or arguments was violated, the caller and the arguments must match too.
  */
 export function isStored(policy: KnownPolicy, violation: WorkloadViolation): boolean {
-  const keys =
-    storedKeys.get(policy) ?? new Set(statusOf(policy.object).violations.map(workloadViolationKey));
-  storedKeys.set(policy, keys);
+  const keys = storedKeys.getOrInsertComputed(
+    policy,
+    () => new Set(statusOf(policy.object).violations.map(workloadViolationKey)),
+  );
   return keys.has(workloadViolationKey(violation));
 }
 

@@ -298,8 +298,7 @@ export function createStatusWriteFailures(now = () => performance.now()): Status
         failures.delete(key);
         return false;
       }
-      const failure = failures.get(key) ?? { sinceMs: now(), count: 0 };
-      failures.set(key, failure);
+      const failure = failures.getOrInsertComputed(key, () => ({ sinceMs: now(), count: 0 }));
       failure.count++;
       return (
         now() - failure.sinceMs > PERMANENT_AFTER_MS ||

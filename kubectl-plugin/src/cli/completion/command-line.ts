@@ -101,7 +101,7 @@ class TypedLine {
   }
 
   #addValue({ long }: KnownOption, value: string): void {
-    this.values.set(long, [...(this.values.get(long) ?? []), value]);
+    this.values.getOrInsert(long, []).push(value);
   }
 }
 

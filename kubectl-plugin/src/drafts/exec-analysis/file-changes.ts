@@ -53,7 +53,7 @@ export class Workspace {
    * The earlier versions of each file that a command such as `cp` has overwritten. That command may be in a branch of
    * the script that does not run, so the container may still execute an earlier version.
    */
-  readonly #replaced = new Map<string, readonly RegularFile[]>();
+  readonly #replaced = new Map<string, RegularFile[]>();
   #copies = 0;
 
   constructor(image: Directory) {
@@ -181,8 +181,7 @@ export class Workspace {
       this.#put(path, overlay(lower, { kind: 'directory', entries: node.entries }));
       for (const name of node.entries.keys()) this.#changes.set(join(path, name, '/'), place);
     } else {
-      if (existing?.kind === 'file')
-        this.#replaced.set(path, [...(this.#replaced.get(path) ?? []), existing]);
+      if (existing?.kind === 'file') this.#replaced.getOrInsert(path, []).push(existing);
       this.#put(path, invocation.name === 'install' ? { ...node, hasExecuteBit: true } : node);
       this.#changes.set(path, place);
     }

@@ -145,7 +145,7 @@ export function groupByEntry(
   for (const observation of observations) {
     const { executablePath: path, fileState = 'Image', readOnlyVolume = false } = observation;
     const entry = fileState === 'Image' ? undefined : entryOf({ path, fileState, readOnlyVolume });
-    if (entry !== undefined) groups.set(entry, [...(groups.get(entry) ?? []), observation]);
+    if (entry !== undefined) groups.getOrInsert(entry, []).push(observation);
   }
   return groups;
 }

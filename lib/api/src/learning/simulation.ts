@@ -54,8 +54,7 @@ export function simulate(policy: WrittenRules, recorded: Iterable<CountedExec>, 
   const merged = new Map<string, SimulatedExec>();
   for (const { calls = [], ...counted } of recorded) {
     const subject = JSON.stringify(subjectOf(counted, nowMs));
-    const rules = rulesBySubject.get(subject) ?? rulesForRecord(policy, counted, nowMs);
-    rulesBySubject.set(subject, rules);
+    const rules = rulesBySubject.getOrInsertComputed(subject, () => rulesForRecord(policy, counted, nowMs));
     const call = calls.find((each) => decideRecorded(rules, { ...counted, ...each }).outcome === 'violation');
     const exec = withDecidingFacts({ ...counted, ...(call ?? calls[0]) }, rules);
     const key = JSON.stringify([

@@ -97,8 +97,7 @@ export function findExcessShape(patterns: readonly PathPattern[]): PathPattern |
   return patterns.find((pattern) => {
     const { directory, shape } = splitPattern(toByteString(pattern));
     const key = `${directory.length} ${directory.slice(-DIRECTORY_TAIL_BYTES)}`;
-    const shapes = byDirectory.get(key) ?? new Set();
-    byDirectory.set(key, shapes.add(JSON.stringify(shape)));
+    const shapes = byDirectory.getOrInsertComputed(key, () => new Set()).add(JSON.stringify(shape));
     return shapes.size > PATTERN_LIMITS.shapesPerDirectory;
   });
 }
@@ -113,8 +112,9 @@ export function findPattern(
 ): PathPattern | undefined {
   if (patterns === undefined) return undefined;
   const names = toByteString(path).split('/');
-  const split = splitLists.get(patterns) ?? patterns.map((pattern) => toByteString(pattern).split('/'));
-  splitLists.set(patterns, split);
+  const split = splitLists.getOrInsertComputed(patterns, () =>
+    patterns.map((pattern) => toByteString(pattern).split('/')),
+  );
   return patterns.find((_, index) => {
     const components = split[index] ?? [];
     const fits =

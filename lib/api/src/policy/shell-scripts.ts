@@ -93,15 +93,14 @@ export function findChosenCode(command: Command, others: readonly Command[]): st
 }
 
 function writtenBy(commands: readonly Command[]): WrittenFiles {
-  let all = writtenByList.get(commands);
-  if (all !== undefined) return all;
-  all = new WrittenFiles();
-  for (const { written } of commands.map(usesOf)) {
-    for (const name of written.names) all.names.add(name);
-    for (const directory of written.directories) all.directories.add(directory);
-  }
-  writtenByList.set(commands, all);
-  return all;
+  return writtenByList.getOrInsertComputed(commands, () => {
+    const all = new WrittenFiles();
+    for (const { written } of commands.map(usesOf)) {
+      for (const name of written.names) all.names.add(name);
+      for (const directory of written.directories) all.directories.add(directory);
+    }
+    return all;
+  });
 }
 
 function usesOf(command: Command): FileUses {

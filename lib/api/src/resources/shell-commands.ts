@@ -37,8 +37,7 @@ const entriesSeen = new WeakMap<Findings, { readonly texts: Set<string>; charact
  * Adds a shell command to the total of the object being validated, and returns whether the total is within the limit.
  */
 function isWithinObjectLimit(text: string, findings: Findings): boolean {
-  const seen = entriesSeen.get(findings) ?? { texts: new Set<string>(), characters: 0 };
-  entriesSeen.set(findings, seen);
+  const seen = entriesSeen.getOrInsertComputed(findings, () => ({ texts: new Set<string>(), characters: 0 }));
   if (!seen.texts.has(text)) seen.characters += Math.min(text.length, MAX_SHELL_ENTRY_BYTES);
   seen.texts.add(text);
   return seen.characters <= MAX_OBJECT_CHARACTERS;

@@ -70,11 +70,7 @@ function* judgeLists(lists: ShellLists): Steps<ExcessiveList | undefined> {
 function* toShellLists({ rulesByContainer, defaultRules, exceptions = [] }: LimitedSpec): Steps<ShellLists> {
   const indexes = new Map<string, number>();
   const entriesOf = (holder: PolicyException | ContainerRules | undefined): number[] =>
-    (holder?.executables?.allowedShellCommands ?? []).map((text) => {
-      const index = indexes.get(text) ?? indexes.size;
-      indexes.set(text, index);
-      return index;
-    });
+    (holder?.executables?.allowedShellCommands ?? []).map((text) => indexes.getOrInsert(text, indexes.size));
   const ofDefaults = entriesOf(defaultRules);
   const ofContainers = Array.from(rulesByContainer, ([container, rules]) => {
     const inherited = rules.extendsDefault === true ? ofDefaults : [];
@@ -147,9 +143,8 @@ function joinByContainer(
 ): ReadonlyMap<string | undefined, ReadonlySet<number>> {
   const joined = new Map<string | undefined, Set<number>>();
   for (const { container, entries } of exceptions) {
-    const own = joined.get(container) ?? new Set();
+    const own = joined.getOrInsertComputed(container, () => new Set());
     for (const entry of entries) own.add(entry);
-    joined.set(container, own);
   }
   return joined;
 }

@@ -74,9 +74,7 @@ function* compile(entries: readonly string[]): Steps<CompiledTable | undefined> 
   const numbers = new Map<number | string | undefined, number>([[undefined, REJECTED]]);
   const toState = (positions: readonly number[]): number => {
     const key = positions.length > 1 ? positions.join() : positions[0];
-    const state = numbers.get(key) ?? states.push(positions) - 1;
-    numbers.set(key, state);
-    return state;
+    return numbers.getOrInsertComputed(key, () => states.push(positions) - 1);
   };
   const rows: Transition[][] = [];
   const nextByByte = new Uint16Array(BYTE_VALUES);

@@ -99,8 +99,9 @@ export function toShellCommand(
   const texts = recorded.map(parseRecordedArgument);
   const isCut = exec.argumentsTruncated === true || texts.includes(undefined);
   const given = recorded.map((escaped, index) => texts[index] ?? escaped);
-  const command = redactedCommands.get(recorded) ?? redactCommand(given, { executablePath, isCut });
-  redactedCommands.set(recorded, command);
+  const command = redactedCommands.getOrInsertComputed(recorded, () =>
+    redactCommand(given, { executablePath, isCut }),
+  );
   return { executablePath, command, isCut };
 }
 

@@ -128,9 +128,7 @@ function isText(piece: Piece): boolean {
 }
 
 function isGeneratedPiece(piece: Piece): boolean {
-  const isGenerated = generatedPieces.get(piece) ?? holdsGeneratedName(piece.value ?? '');
-  generatedPieces.set(piece, isGenerated);
-  return isGenerated;
+  return generatedPieces.getOrInsertComputed(piece, () => holdsGeneratedName(piece.value ?? ''));
 }
 
 export function holdsGeneratedName(value: string): boolean {

@@ -93,14 +93,11 @@ function hasSameExceptions(
 }
 
 function summarize(spec: WorkloadPolicySpec): Summary {
-  let summary = summaries.get(spec);
-  if (summary === undefined) {
+  return summaries.getOrInsertComputed(spec, () => {
     const { exceptions = [], ...rules } = spec;
     const digest = fingerprint([rules.mode, rules.binding, policyDigest(rules)]);
-    summary = { digest, exceptions: exceptions.map(toObservedException) };
-    summaries.set(spec, summary);
-  }
-  return summary;
+    return { digest, exceptions: exceptions.map(toObservedException) };
+  });
 }
 
 function toObservedException(exception: PolicyException): ObservedException {
