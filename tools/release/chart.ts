@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdtempDisposable, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
@@ -36,20 +36,16 @@ export async function pushChart(
   images: readonly PushedImage[],
   { registry, loginFile, directory, helm, runbookUrl }: ChartOptions,
 ): Promise<PushedImage> {
-  const copy = await mkdtemp(join(tmpdir(), 'runtime-enforcer-chart-'));
-  try {
-    await cp(CHART, copy, { recursive: true });
-    const values = parseDocument(await readFile(join(CHART, 'values.yaml'), 'utf8'));
-    for (const image of images) {
-      for (const [key, value] of Object.entries(toImageValues(image)))
-        values.setIn([image.name, 'image', key], value);
-    }
-    values.setIn(['monitoring', 'runbookUrl'], runbookUrl);
-    await writeFile(join(copy, 'values.yaml'), values.toString());
-    await runHostCommand([helm, 'package', copy, '--destination', directory]);
-  } finally {
-    await rm(copy, { recursive: true });
+  await using copy = await mkdtempDisposable(join(tmpdir(), 'runtime-enforcer-chart-'));
+  await cp(CHART, copy.path, { recursive: true });
+  const values = parseDocument(await readFile(join(CHART, 'values.yaml'), 'utf8'));
+  for (const image of images) {
+    for (const [key, value] of Object.entries(toImageValues(image)))
+      values.setIn([image.name, 'image', key], value);
   }
+  values.setIn(['monitoring', 'runbookUrl'], runbookUrl);
+  await writeFile(join(copy.path, 'values.yaml'), values.toString());
+  await runHostCommand([helm, 'package', copy.path, '--destination', directory]);
   const repository = `${registry.prefix}/${chartRepository(registry)}`;
   printProgress(`pushing ${repository}:${PRODUCT_VERSION}`);
   const archive = join(directory, `${NAME}-${PRODUCT_VERSION}.tgz`);

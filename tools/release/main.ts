@@ -1,4 +1,4 @@
-import { copyFile, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtempDisposable, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -98,15 +98,11 @@ async function writePluginFiles(
   directory: string,
   releaseUrl: string | undefined,
 ): Promise<void> {
-  const work = await mkdtemp(join(tmpdir(), 'runtime-enforcer-plugin-'));
-  try {
-    await buildPluginArchives(platforms, work, releaseUrl);
-    for (const name of await readdir(work)) {
-      if (/\.(tar\.gz|zip|cdx\.json|yaml)$/.test(name))
-        await copyFile(join(work, name), join(directory, name));
-    }
-  } finally {
-    await rm(work, { recursive: true });
+  await using work = await mkdtempDisposable(join(tmpdir(), 'runtime-enforcer-plugin-'));
+  await buildPluginArchives(platforms, work.path, releaseUrl);
+  for (const name of await readdir(work.path)) {
+    if (/\.(tar\.gz|zip|cdx\.json|yaml)$/.test(name))
+      await copyFile(join(work.path, name), join(directory, name));
   }
 }
 

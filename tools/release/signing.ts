@@ -1,4 +1,4 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describeError } from '@runtime-enforcer/api/base/errors';
@@ -61,18 +61,16 @@ export async function openSigner(key: string | undefined): Promise<Signer | unde
     },
   };
   printProgress('signing a scratch file with cosign');
-  const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-signing-'));
+  await using scratch = await mkdtempDisposable(join(tmpdir(), 'runtime-enforcer-signing-'));
   try {
-    await writeFile(join(directory, 'scratch'), 'scratch\n');
-    await signer.signFile(join(directory, 'scratch'));
+    await writeFile(join(scratch.path, 'scratch'), 'scratch\n');
+    await signer.signFile(join(scratch.path, 'scratch'));
   } catch (cause) {
     const remedy =
       key === undefined
         ? 'pass --key, or provide an OIDC identity'
         : 'check the key and its password; without a terminal, set COSIGN_PASSWORD';
     throw new Error(`nothing was pushed, because ${describeError(cause)}\nto fix it: ${remedy}`, { cause });
-  } finally {
-    await rm(directory, { recursive: true });
   }
   return signer;
 }

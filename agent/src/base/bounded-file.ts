@@ -14,9 +14,8 @@ export type BoundedRead =
  * is returned as `problem`, and is not thrown.
  */
 export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): Promise<BoundedRead> {
-  let handle: FileHandle | undefined;
   try {
-    handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
+    await using handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
     const stats = await handle.stat();
     if (!stats.isFile()) return { ok: false, problem: 'it is not a regular file' };
     const content = await readUpTo(handle, stats.size, maxBytes);
@@ -26,8 +25,6 @@ export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): 
     return { ok: true, content };
   } catch (error) {
     return { ok: false, problem: problemOf(error), code: (error as NodeJS.ErrnoException).code };
-  } finally {
-    await handle?.close();
   }
 }
 

@@ -97,12 +97,8 @@ export async function findScript<Facts>(
     const isScript = declared !== undefined && (await findExecutable(pid, declared)) === interpreter;
     const path = isScript ? toPolicyPath(script) : undefined;
     if (path === undefined) return undefined;
-    const file = await open(`/proc/${pid}/root${script}`, O_PATH | constants.O_NOFOLLOW);
-    try {
-      return { path, facts: await readFacts(`/proc/self/fd/${file.fd}`) };
-    } finally {
-      await file.close();
-    }
+    await using file = await open(`/proc/${pid}/root${script}`, O_PATH | constants.O_NOFOLLOW);
+    return { path, facts: await readFacts(`/proc/self/fd/${file.fd}`) };
   });
 }
 
@@ -143,11 +139,7 @@ function toPolicyPath(file: string): ExecutablePath | undefined {
 }
 
 async function readHead(path: string): Promise<string> {
-  const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW);
-  try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(HEAD_BYTES));
-    return buffer.toString('utf8', 0, bytesRead);
-  } finally {
-    await file.close();
-  }
+  await using file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW);
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(HEAD_BYTES));
+  return buffer.toString('utf8', 0, bytesRead);
 }

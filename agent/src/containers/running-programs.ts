@@ -307,16 +307,12 @@ async function readMountId(path: string): Promise<number> {
  * tenant could make hang or fail.
  */
 async function readFilePlace(path: string): Promise<{ mountId: number; inode: string }> {
-  const file = await open(path, O_PATH);
-  try {
-    const info = readFileSync(`/proc/self/fdinfo/${file.fd}`, 'utf8');
-    return {
-      mountId: Number(/^mnt_id:\s*(\d+)$/m.exec(info)?.[1]),
-      inode: /^ino:\s*(\d+)$/m.exec(info)?.[1] ?? '',
-    };
-  } finally {
-    await file.close();
-  }
+  await using file = await open(path, O_PATH);
+  const info = readFileSync(`/proc/self/fdinfo/${file.fd}`, 'utf8');
+  return {
+    mountId: Number(/^mnt_id:\s*(\d+)$/m.exec(info)?.[1]),
+    inode: /^ino:\s*(\d+)$/m.exec(info)?.[1] ?? '',
+  };
 }
 
 /** Returns the inode number of a process's mount namespace. Rejects if the process has ended. */

@@ -34,14 +34,10 @@ export async function readInput(file: string, maxBytes = MAX_INPUT_BYTES): Promi
 }
 
 async function readPath(file: string, maxBytes: number): Promise<Buffer | undefined> {
-  const handle = await open(file);
-  try {
-    const stats = await handle.stat();
-    if (!stats.isFile()) return await readStream(handle.createReadStream({ autoClose: false }), maxBytes);
-    return stats.size > maxBytes ? undefined : await handle.readFile();
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(file);
+  const stats = await handle.stat();
+  if (!stats.isFile()) return await readStream(handle.createReadStream({ autoClose: false }), maxBytes);
+  return stats.size > maxBytes ? undefined : await handle.readFile();
 }
 
 /** Reads a stream to its end. Returns undefined as soon as the stream exceeds `maxBytes`. */

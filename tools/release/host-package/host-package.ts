@@ -1,4 +1,4 @@
-import { chmod, cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, cp, mkdir, mkdtempDisposable, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
@@ -48,28 +48,24 @@ export async function buildHostPackages(
   const archive = join(directory, `${archiveName}.tar.gz`);
   const deb = join(directory, `${NAME}_${PRODUCT_VERSION}_${architecture.name}.deb`);
   await mkdir(directory, { recursive: true });
-  const work = await mkdtemp(join(tmpdir(), 'runtime-enforcer-package-'));
-  try {
-    const program = join(work, 'program');
-    await writeFile(join(directory, `${archiveName}.cdx.json`), await writeProgram(program, architecture));
+  await using work = await mkdtempDisposable(join(tmpdir(), 'runtime-enforcer-package-'));
+  const program = join(work.path, 'program');
+  await writeFile(join(directory, `${archiveName}.cdx.json`), await writeProgram(program, architecture));
 
-    const local: Layout = { root: join(work, archiveName), prefix: '/usr/local', scripts: 'scripts' };
-    await writeTree(local, program);
-    await writeTemplate(local, 'setup.sh');
-    await writeTarGz(archive, work, [archiveName]);
+  const local: Layout = { root: join(work.path, archiveName), prefix: '/usr/local', scripts: 'scripts' };
+  await writeTree(local, program);
+  await writeTemplate(local, 'setup.sh');
+  await writeTarGz(archive, work.path, [archiveName]);
 
-    const root = join(work, 'debian');
-    await writeTree({ root, prefix: '/usr', scripts: 'DEBIAN' }, program);
-    await writeText(join(root, 'DEBIAN/conffiles'), `${CONFIGURATION}\n`);
-    await writeText(join(root, 'DEBIAN/control'), await createControl(program, options));
-    await writeFile(join(root, 'usr/share/doc', NAME, 'changelog.gz'), await createChangelog(options), {
-      mode: 0o644,
-    });
-    await runHostCommand(['dpkg-deb', '--root-owner-group', '-Zgzip', '-z6', '--build', root, deb]);
-    return { deb, archive };
-  } finally {
-    await rm(work, { recursive: true });
-  }
+  const root = join(work.path, 'debian');
+  await writeTree({ root, prefix: '/usr', scripts: 'DEBIAN' }, program);
+  await writeText(join(root, 'DEBIAN/conffiles'), `${CONFIGURATION}\n`);
+  await writeText(join(root, 'DEBIAN/control'), await createControl(program, options));
+  await writeFile(join(root, 'usr/share/doc', NAME, 'changelog.gz'), await createChangelog(options), {
+    mode: 0o644,
+  });
+  await runHostCommand(['dpkg-deb', '--root-owner-group', '-Zgzip', '-z6', '--build', root, deb]);
+  return { deb, archive };
 }
 
 /** Writes the files that the Debian package and the archive have in common, and returns their bill of materials. */

@@ -1,4 +1,4 @@
-import { copyFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
@@ -136,33 +136,29 @@ async function programPart(
   basePackages: readonly string[],
   nodeVersion: string,
 ) {
-  const bundle = await mkdtemp(join(tmpdir(), 'runtime-enforcer-bundle-'));
-  try {
-    const npmPackages = await bundleProgram(program, bundle, {
-      isForThisNode: architecture.name === hostArchitecture().name,
-    });
-    const addons = program.builtFiles.filter((file) => file.endsWith(ADDON_FILE));
-    const libraries = await sharedLibraries(addons, architecture, packages);
-    if (gate !== undefined) await copyFile(gate, join(bundle, basename(gate)));
-    const linked = gate === undefined ? [] : [NANOPB_PACKAGE];
-    const debian = [...new Set([...basePackages, ...packagesOf(libraries), ...linked])].toSorted();
-    const bill = await createBillOfMaterials(program.name, PRODUCT_VERSION, {
-      kind: 'image',
-      debian: {
-        release: await debianRelease(packages),
-        packages: packages.packages.filter(({ name }) => debian.includes(name)),
-      },
-      architecture: architecture.name,
-      nodeVersion,
-      npmPackages,
-    });
-    const entries = [
-      ...(await packageFiles(libraries, packages)),
-      ...(await createProgramLayer(program, bundle, npmPackages, bill)),
-    ];
-    for (const name of linked) entries.push(...(await packageNotice(name, packages)));
-    return { entries, bill };
-  } finally {
-    await rm(bundle, { recursive: true, force: true });
-  }
+  await using bundle = await mkdtempDisposable(join(tmpdir(), 'runtime-enforcer-bundle-'));
+  const npmPackages = await bundleProgram(program, bundle.path, {
+    isForThisNode: architecture.name === hostArchitecture().name,
+  });
+  const addons = program.builtFiles.filter((file) => file.endsWith(ADDON_FILE));
+  const libraries = await sharedLibraries(addons, architecture, packages);
+  if (gate !== undefined) await copyFile(gate, join(bundle.path, basename(gate)));
+  const linked = gate === undefined ? [] : [NANOPB_PACKAGE];
+  const debian = [...new Set([...basePackages, ...packagesOf(libraries), ...linked])].toSorted();
+  const bill = await createBillOfMaterials(program.name, PRODUCT_VERSION, {
+    kind: 'image',
+    debian: {
+      release: await debianRelease(packages),
+      packages: packages.packages.filter(({ name }) => debian.includes(name)),
+    },
+    architecture: architecture.name,
+    nodeVersion,
+    npmPackages,
+  });
+  const entries = [
+    ...(await packageFiles(libraries, packages)),
+    ...(await createProgramLayer(program, bundle.path, npmPackages, bill)),
+  ];
+  for (const name of linked) entries.push(...(await packageNotice(name, packages)));
+  return { entries, bill };
 }

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempDisposableSync, renameSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -51,22 +51,18 @@ export async function launchAgent(agent: PackagedAgent): Promise<void> {
 function compile({ sources, builtFiles }: PackagedAgent, target: string): void {
   if (process.platform !== 'linux') throw new Error(REQUIREMENTS);
   mkdirSync(dirname(target), { recursive: true });
-  const work = mkdtempSync(`${target}.`);
-  try {
-    cpSync(sources, work, { recursive: true });
-    for (const { directory, title } of NATIVE_PARTS) {
-      printProgress(`compiling ${title}; only the first use does this`);
-      const { status } = spawnSync('make', ['-s', `-j${availableParallelism()}`, ...MAKE_VARIABLES], {
-        cwd: join(work, directory),
-        // Send make's output to stderr, so that stdout carries only the agent's own output.
-        stdio: ['ignore', 2, 2],
-      });
-      if (status !== 0) throw new Error(`${title} cannot be built: ${REQUIREMENTS}`);
-    }
-    for (const file of builtFiles) renameSync(join(work, file), join(work, 'bundle', basename(file)));
-    // Another process may have compiled the agent in the meantime. In that case, keep its result.
-    if (!existsSync(target)) renameSync(join(work, 'bundle'), target);
-  } finally {
-    rmSync(work, { recursive: true, force: true });
+  using work = mkdtempDisposableSync(`${target}.`);
+  cpSync(sources, work.path, { recursive: true });
+  for (const { directory, title } of NATIVE_PARTS) {
+    printProgress(`compiling ${title}; only the first use does this`);
+    const { status } = spawnSync('make', ['-s', `-j${availableParallelism()}`, ...MAKE_VARIABLES], {
+      cwd: join(work.path, directory),
+      // Send make's output to stderr, so that stdout carries only the agent's own output.
+      stdio: ['ignore', 2, 2],
+    });
+    if (status !== 0) throw new Error(`${title} cannot be built: ${REQUIREMENTS}`);
   }
+  for (const file of builtFiles) renameSync(join(work.path, file), join(work.path, 'bundle', basename(file)));
+  // Another process may have compiled the agent in the meantime. In that case, keep its result.
+  if (!existsSync(target)) renameSync(join(work.path, 'bundle'), target);
 }

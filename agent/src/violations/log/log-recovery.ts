@@ -80,37 +80,33 @@ export async function recoverLog<T>(options: {
 
 /** Calls `onLine` for each line, with undefined if it is too long. Returns the size of the file. */
 async function eachLine(file: string, onLine: (text: string | undefined) => void): Promise<number> {
-  const handle = await open(file, 'r');
-  try {
-    const buffer = Buffer.allocUnsafe(CHUNK_BYTES + MAX_LINE_BYTES);
-    let kept = 0;
-    let size = 0;
-    let tooLong = false;
-    for (;;) {
-      const { bytesRead } = await handle.read(buffer, kept, CHUNK_BYTES, size);
-      if (bytesRead === 0) break;
-      size += bytesRead;
-      const filled = kept + bytesRead;
-      const end = buffer.lastIndexOf(0x0a, filled - 1) + 1;
-      if (end > 0) {
-        const texts = buffer.toString('utf8', 0, end - 1).split('\n');
-        for (const text of texts) {
-          onLine(tooLong ? undefined : text);
-          tooLong = false;
-        }
+  await using handle = await open(file, 'r');
+  const buffer = Buffer.allocUnsafe(CHUNK_BYTES + MAX_LINE_BYTES);
+  let kept = 0;
+  let size = 0;
+  let tooLong = false;
+  for (;;) {
+    const { bytesRead } = await handle.read(buffer, kept, CHUNK_BYTES, size);
+    if (bytesRead === 0) break;
+    size += bytesRead;
+    const filled = kept + bytesRead;
+    const end = buffer.lastIndexOf(0x0a, filled - 1) + 1;
+    if (end > 0) {
+      const texts = buffer.toString('utf8', 0, end - 1).split('\n');
+      for (const text of texts) {
+        onLine(tooLong ? undefined : text);
+        tooLong = false;
       }
-      kept = filled - end;
-      if (kept > MAX_LINE_BYTES) {
-        tooLong = true;
-        kept = 0;
-      }
-      buffer.copyWithin(0, end, end + kept);
     }
-    if (kept > 0 || tooLong) onLine(tooLong ? undefined : buffer.toString('utf8', 0, kept));
-    return size;
-  } finally {
-    await handle.close();
+    kept = filled - end;
+    if (kept > MAX_LINE_BYTES) {
+      tooLong = true;
+      kept = 0;
+    }
+    buffer.copyWithin(0, end, end + kept);
   }
+  if (kept > 0 || tooLong) onLine(tooLong ? undefined : buffer.toString('utf8', 0, kept));
+  return size;
 }
 
 /**
