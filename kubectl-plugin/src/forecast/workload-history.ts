@@ -1,5 +1,5 @@
 // Collects a workload's history from its object, pods, Jobs and violations: since when it exists, and when its pods
-// started. `observeWorkload` in lib/api uses that to compute how long the workload has been monitored.
+// started. `observeWorkload` uses that to compute how long the workload has been monitored.
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   findEnforcementProblem,

@@ -1,5 +1,5 @@
 // Writes the two kinds of advice that follow a violation: what to do if it is an attack, and what to do if the workload
-// needs the program. `advise` in lib/api chooses the rules to suggest, and this file words them as commands.
+// needs the program. `advise` chooses the rules to suggest, and this file words them as commands.
 import { type Command, plugin } from '../../base/command.ts';
 import { distinct, type Prose, prose, toKey } from '../../base/prose.ts';
 import { type Advice, RECORDING_COST } from '../../advice/adviser.ts';
