@@ -73,6 +73,10 @@ export class MemoryFiles {
       stat: (path) => this.#stat(path),
       lstat: (path) => this.#stat(path),
       readFile: (path, encoding: unknown) => (encoding ? this.#read(path) : Buffer.from(this.#read(path))),
+      writeFile: (path, text: string) => {
+        this.#find(dirname(path));
+        this.write(path, text);
+      },
       readlink: (path) => this.#read(path),
       readdir: (path, options: { withFileTypes?: boolean } | undefined) =>
         options?.withFileTypes === true ? this.#list(path) : [...this.#namesIn(path)],
@@ -88,9 +92,7 @@ export class MemoryFiles {
       divert(replacements, fs, `${name}Sync`, operation);
       divert(replacements, fsPromises, name, (...values) => Promise.try(operation, ...values));
     }
-    divert(replacements, fsPromises, 'open', (path, flags: string | number) =>
-      Promise.try(() => this.#open(path, flags)),
-    );
+    divert(replacements, fsPromises, 'open', (path) => Promise.try(() => this.#open(path)));
     divert(replacements, fs, 'readFile', (path, _encoding, done: (error: unknown, text?: string) => void) => {
       Promise.try(() => this.#read(path)).then((text) => done(null, text), done);
     });
@@ -155,12 +157,8 @@ export class MemoryFiles {
     };
   }
 
-  /** As much of a `FileHandle` as the agent needs to read or to replace a whole file. */
-  #open(path: string, flags: string | number) {
-    if (typeof flags === 'string' && flags.startsWith('w')) {
-      this.#find(dirname(path));
-      this.write(path, '');
-    }
+  /** As much of a `FileHandle` as the agent needs to read a whole file. */
+  #open(path: string) {
     let unread = Buffer.from(this.#read(path));
     return {
       stat: () => Promise.resolve(this.#stat(path)),
@@ -169,9 +167,7 @@ export class MemoryFiles {
         unread = unread.subarray(bytesRead);
         return Promise.resolve({ bytesRead });
       },
-      writeFile: (text: string) => Promise.try(() => this.write(path, text)),
-      sync: () => Promise.resolve(),
-      close: () => Promise.resolve(),
+      [Symbol.asyncDispose]: () => Promise.resolve(),
     };
   }
 
