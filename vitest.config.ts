@@ -7,6 +7,7 @@ const ISOLATED = [
   // `vi.mock` replaces only a module that is not loaded yet, and affects later tests.
   'agent/src/cluster/init-runs.test.ts',
   'agent/src/policies/interrupted-edit.test.ts',
+  'kubectl-plugin/src/forecast/readiness.test.ts',
   'agent/src/nri/credential-candidates.test.ts',
   // Node reads the system's certificate authorities once in a process.
   'lib/kube/src/pooled-config.test.ts',

@@ -110,7 +110,7 @@ async function previewApply(
     const current = inCluster.get(titleOfPolicy(file));
     return current === undefined ? [] : [[policyOf(current), policyOf(toBare(file)).spec] as const];
   });
-  const warnings = previewFileDenials(changes);
+  const warnings = await previewFileDenials(client, changes);
   if (changed.every(isNamespaced)) return warnings;
   const parse = (objects: readonly KubeObject[]) =>
     objects.filter((each) => !isNamespaced(each)).map((each) => clusterPolicyOrOutlineOf(toBare(each)));

@@ -55,7 +55,8 @@ export const diffPolicy: RunCommand = async (context, [operand = '', other], opt
     });
   }
   warnOfSecondOwner(terminal, stored);
-  for (const warning of previewFileDenials([[policy, given.policy.spec]])) writeNote(terminal, warning);
+  for (const warning of await previewFileDenials(connection.reader, [[policy, given.policy.spec]]))
+    writeNote(terminal, warning);
   const differences = comparePolicies(
     lastingRules(policy),
     lastingRules(given.policy),

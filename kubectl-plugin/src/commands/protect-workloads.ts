@@ -21,7 +21,7 @@ import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protect/protection-writes.ts';
 import { type CheckedWorkload, previewFirstStarts, previewRestarts } from '../plans/protect/unseen-starts.ts';
-import { rulesSinceOf } from '../forecast/workload-readiness.ts';
+import { rulesSinceOf } from '../evidence/observation.ts';
 import { findRemainingDenials, inMonitorMode } from '../plans/unprotect/remaining-denials.ts';
 import { describeDenying } from '../plans/unprotect/unprotection.ts';
 import {

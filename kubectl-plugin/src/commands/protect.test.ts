@@ -76,7 +76,7 @@ describe('protect namespace', () => {
     const cluster = createFakeCluster();
     cluster.put(POLICIES, { ...createStoredDefault('monitor'), status: { violations: [MINER] } });
     const { code, stderr } = await cluster.run('policy protect namespace-default', 'n');
-    expect(stderr).toContain('/tmp/miner (container app, namespace shop, seen 3 times)');
+    expect(stderr).toContain('In Pod shop/web (container app):\n    /tmp/miner, seen 3 times\n');
     expect([code, specOf(cluster, 'namespace-default')]).toMatchObject([0, { mode: 'protect' }]);
   });
 

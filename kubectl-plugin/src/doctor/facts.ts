@@ -13,7 +13,7 @@ import type { WorkloadResource } from '../cluster/workloads.ts';
 import type { LeftoverExceptions } from '../model/deleted-namespaces.ts';
 import type { Restart } from '../views/workloads/restart.ts';
 import type { WorkloadRow } from '../model/workload-row.ts';
-import type { ForecastDenial } from '../forecast/denial-forecast.ts';
+import type { ForecastDenial } from '../plans/steps/risks.ts';
 import type { NamedReadiness } from '../forecast/listed-readiness.ts';
 import type { PodAndState } from '../model/pod-protection.ts';
 import type { PodOwners } from '../cluster/pod-owners.ts';

@@ -4,6 +4,13 @@ import type { Naming } from '@runtime-enforcer/api/policy/exceptions/until-ready
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { EnforcementProblem } from '@runtime-enforcer/api/status/nodes/confirmation';
 import type { EvidenceGap, EvidenceGaps, EvidenceSubject } from './evidence-gaps.ts';
+import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { toMs } from '../base/kube-types.ts';
+
+/** The annotation in which plugins up to 0.10.0 stored when they last added rules to a policy. */
+const RULES_SINCE_ANNOTATION = `${EVIDENCE_ANNOTATION}-since`;
 
 /**
  * How long to wait after a pod has started before its violations are assumed to be in the status. A violation normally
@@ -172,4 +179,18 @@ function findCreation(
   const counted = family.naming === 'revision' ? [family, ...family.relatives] : members;
   const times = counted.flatMap(({ knownAtMs }) => knownAtMs);
   return times.length === 0 ? 0 : Math.min(...times);
+}
+
+/** Returns when a policy was created or last became stricter, whichever is later, in milliseconds since 1970. */
+export function rulesSinceOf({
+  metadata,
+  status,
+}: Pick<WorkloadPolicy, 'status'> & Pick<ClusterWorkloadPolicy, 'metadata'>): number {
+  const times = [
+    metadata.creationTimestamp,
+    metadata.annotations.get(RULES_SINCE_ANNOTATION),
+    status?.rulesSince,
+  ];
+  // Cut off the milliseconds, because this time is compared with the timestamps of pods, which have whole seconds.
+  return Math.floor(Math.max(...times.map(toMs)) / 1_000) * 1_000;
 }

@@ -2,11 +2,12 @@
 // in lib/api decides which recorded shell commands to allow.
 import { type BulkException, findBulkExceptions, type WorkloadEvidence } from '../advice/bulk-exceptions.ts';
 import type { AdvisedExec } from '../advice/adviser.ts';
+import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
 import { clusterNowMs } from '../base/cluster-clock.ts';
-import { findUnreported } from './workload-findings.ts';
-import { findEntered } from './workload-readiness.ts';
+import { findEntered, forecast } from './forecast.ts';
+import { listKnownExecs } from './known-execs.ts';
 import type { Namespace } from '../model/namespace.ts';
 
 /**
@@ -36,16 +37,17 @@ export function listBulkExceptions(
 }
 
 function toWorkloadEvidence(facts: Namespace, policy: WorkloadPolicy): WorkloadEvidence {
-  const learned: AdvisedExec[] = [];
-  for (const { ref, exists, isExempt, allPods: pods, template, proposal } of facts.workloads) {
-    if (proposal === undefined || !exists || isExempt) continue;
-    const subject = { ref, pods, template };
-    for (const { source, exec } of findUnreported({ policy, policies: facts.policies }, subject, proposal))
-      if (source === 'learning') learned.push({ ...exec, isLearned: true });
-  }
+  // Signs of an attack can be in the learned files that the policy forbids, and in any learned start of a shell.
+  const forbidden = new Set(forecast(facts, { after: [policy] }).map(({ exec }) => exec));
+  const learned = facts.workloads
+    .flatMap((workload) => (workload.isExempt ? [] : listKnownExecs(workload)))
+    .filter(
+      ({ source, exec }) => source === 'learning' && (exec.caller !== FIRST_PROGRAM || forbidden.has(exec)),
+    )
+    .map(({ exec }): AdvisedExec => ({ ...exec, isLearned: true }));
   const isEnteredOnlyBySessions = (exec: AdvisedExec): boolean => {
-    const { allSpecs } = facts.workloadOfRecord({ podName: '', ...exec });
-    return facts.pods !== undefined && !findEntered(allSpecs).has(exec.containerName);
+    const workload = facts.workloadOfRecord({ podName: '', ...exec });
+    return facts.pods !== undefined && !findEntered(workload).has(exec.containerName);
   };
   const listCreationTimes: WorkloadEvidence['listCreationTimes'] = (ref) => {
     const { object, allPods, proposal } = facts.workload(ref);

@@ -1,21 +1,31 @@
 // The verdict and the step, as tables. Times are days: the rules begin on day 10, and a round with 7d runs on day 30.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { kubectl } from '../base/command.ts';
 import { isSuspectedAttack } from '../advice/suspected-attacks.ts';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { NO_STATUS, type WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { EvidenceGaps } from '../evidence/evidence-gaps.ts';
-import type { KnownExec } from './denials.ts';
+import { Namespace } from '../model/namespace.ts';
+import { forecast } from './forecast.ts';
+import { type KnownExec, listKnownExecs } from './known-execs.ts';
 import type { ObservedPod, PodProblem, WorkloadHistory } from '../evidence/observation.ts';
 import { checkReadiness, type ObservedWorkload } from './readiness.ts';
 import { LISTED_KINDS } from '../plans/steps/listed-steps.ts';
 import { chooseStep } from '../plans/steps/waiting-choice.ts';
 
-interface Scene extends Partial<ObservedWorkload<KnownExec>> {
+// The scenes state what a workload is known to run, instead of deriving that from pod specs and proposals.
+vi.mock('./known-execs.ts', { spy: true });
+
+interface Scene extends Partial<ObservedWorkload> {
+  /** The violations of the policy itself. */
+  readonly records?: readonly ViolationRecord[];
+  readonly otherExecs?: readonly { readonly source: KnownExec['source']; readonly exec: object }[];
+  readonly hasProbe?: true;
   readonly status?: Partial<WorkloadPolicyStatus>;
   readonly exceptions?: object[];
-  readonly modeBefore?: 'protect' | 'none';
+  readonly modeBefore?: 'monitor' | 'protect' | 'none';
   readonly readyAfterDays?: number;
   readonly isAcknowledged?: true;
   readonly hasGrant?: true;
@@ -81,17 +91,37 @@ const TOOL = record({
   readOnlyVolume: true,
   reason: 'Unlisted',
 });
-const seen = (source: KnownExec['source'], exec: KnownExec['exec']): Scene => ({
+const seen = (source: KnownExec['source'], exec: object): Scene => ({
   otherExecs: [{ source, exec }],
 });
 
+function forecastScene(
+  { records = [], otherExecs = [], modeBefore = 'monitor', hasProbe }: Scene,
+  rules: WorkloadPolicy,
+) {
+  const metadata = { ...rules.metadata, creationTimestamp: dated(10) };
+  const policy = { metadata, spec: { ...rules.spec, binding: { ...rules.spec.binding, allPods: true } } };
+  const other = { ...policy, metadata: { ...metadata, name: 'other' } };
+  const container = { name: 'app', ...(hasProbe && { livenessProbe: { exec: { command: ['/probe'] } } }) };
+  const namespace = new Namespace({
+    name: 'shop',
+    pods: [{ metadata: { name: 'web-1' }, spec: { containers: [container] } }],
+    policies: modeBefore === 'none' ? [] : [{ ...policy, spec: { ...policy.spec, mode: modeBefore } }],
+  });
+  vi.mocked(listKnownExecs).mockReturnValueOnce([
+    ...records.map((exec) => ({ source: 'violation', exec, reporter: policy })),
+    ...otherExecs.map((each) => ({ ...each, reporter: other })),
+  ] as KnownExec[]);
+  return forecast(namespace, { after: [policy] });
+}
+
 function judge(scene: Scene) {
-  const { records = [], exceptions = [], modeBefore = 'monitor', readyAfterDays = 7 } = scene;
+  const { records = [], exceptions = [], readyAfterDays = 7 } = scene;
   const status = { ...NO_STATUS, violations: records, ...scene.status };
   const executables = { imageFiles: 'All', drift: 'Deny', shells: 'Deny' };
   const policy = { ...policyWith({ executables }, { exceptions }), status };
   const times = { leastObservedMs: day(readyAfterDays), nowMs: day(30) };
-  const workload: ObservedWorkload<KnownExec> = {
+  const workload: ObservedWorkload = {
     workload: WEB,
     naming: 'lasting',
     images: [
@@ -102,16 +132,12 @@ function judge(scene: Scene) {
     pods: [pod(20)],
     runs: [],
     relatives: [],
-    records,
-    otherExecs: [],
-    enteredContainers: new Set(),
+    denials: forecastScene(scene, policy),
     statusProblem: undefined,
     ...scene,
   };
   const readiness = checkReadiness(
     {
-      before: modeBefore === 'none' ? undefined : { ...policy.spec, mode: modeBefore },
-      after: policy.spec,
       rulesSinceMs: day(10),
       gaps: new EvidenceGaps(status, policy.spec),
       showsIntruder: ({ exec }) => isSuspectedAttack(exec, { policy, policies: [policy] }),
@@ -242,7 +268,7 @@ describe.each<[string, [name: string, scene: Scene, cause: string, step: string]
       ['a session', { records: [{ ...MINER, origin: 'exec' }] }, 'ready', 'round'],
       [
         'a session or a probe',
-        { records: [{ ...TOOL, origin: 'exec' }], enteredContainers: new Set(['app']) },
+        { records: [{ ...TOOL, origin: 'exec' }], hasProbe: true },
         'file',
         'protect noGrant',
       ],

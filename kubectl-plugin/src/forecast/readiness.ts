@@ -2,17 +2,12 @@
 // must change first, or that too little is known.
 import type { EnforcementProblem } from '@runtime-enforcer/api/status/nodes/confirmation';
 import { describeGap } from '../evidence/evidence-gaps.ts';
-import {
-  type Denials,
-  describeDenials,
-  findDenials,
-  type KnownExec,
-  type KnownExecs,
-  type RuleChange,
-} from './denials.ts';
+import { type DenialContext, describeObstacles, selectObstacles } from './denial-causes.ts';
+import type { Denial } from './forecast.ts';
 import {
   hasStarted,
   isRunning,
+  type Monitoring,
   type Observation,
   observeWorkload,
   type PodProblem,
@@ -46,11 +41,13 @@ const UNTRACKED: PodProblem = {
  * A planned switch of one namespace's policy to protect mode. A workload must have been monitored for `leastObservedMs`
  * before it is ready for that switch.
  */
-export interface ProtectionChange extends RuleChange {
+export interface ProtectionChange extends Monitoring, DenialContext {
   readonly leastObservedMs: number;
 }
 
-export interface ObservedWorkload<Other extends KnownExec> extends WorkloadFamily, KnownExecs<Other> {
+export interface ObservedWorkload extends WorkloadFamily {
+  /** The forecast for the workload. */
+  readonly denials: readonly Denial[];
   /**
    * Set if the policy's status may be out of date, for example after an edit or while the controller is down. The
    * workload then cannot be called ready for protect mode, because the status may not show yet that the rules have
@@ -67,7 +64,11 @@ interface Obstacle {
   readonly reason: string;
 }
 
-export interface Readiness<Other extends KnownExec = KnownExec> extends Denials<Other> {
+export interface Readiness {
+  /** The denials that keep the workload from being ready, the most serious first. */
+  readonly denied: readonly Denial[];
+  /** The denials of execs from `kubectl exec`. They do not keep the workload from being ready. */
+  readonly sessions: readonly Denial[];
   readonly verdict: 'ready' | (typeof READINESS_CAUSES)[ReadinessCause];
   /** What keeps the workload from being ready for protect mode. It is undefined if the workload is ready. */
   readonly obstacle: Obstacle | undefined;
@@ -88,11 +89,9 @@ export interface Readiness<Other extends KnownExec = KnownExec> extends Denials<
  * monitored. Protect mode may still deny a rarer task, a new argument, a program of a new image, or an exec that no
  * agent saw.
  */
-export function checkReadiness<Other extends KnownExec>(
-  change: ProtectionChange,
-  workload: ObservedWorkload<Other>,
-): Readiness<Other> {
-  const { denied, sessions } = findDenials(change, workload);
+export function checkReadiness(change: ProtectionChange, workload: ObservedWorkload): Readiness {
+  const denied = selectObstacles(change, workload.denials);
+  const sessions = workload.denials.filter(({ role }) => role === 'session');
   const observation = observeWorkload(change, workload);
   const observedMs = Math.max(0, change.nowMs - observation.sinceMs);
   let problem = findProblem(workload, observation);
@@ -116,16 +115,16 @@ export function checkReadiness<Other extends KnownExec>(
  */
 function findNeed(
   change: ProtectionChange,
-  denied: readonly KnownExec[],
+  denied: readonly Denial[],
   { gap, lastStartMs }: Observation,
 ): Obstacle | undefined {
-  const need = describeDenials(change, denied);
+  const need = describeObstacles(change, denied);
   if (need === undefined || gap === undefined || lastStartMs !== undefined) return need;
   return { ...need, reason: `${need.reason}; ${describeGap(gap)}` };
 }
 
 function findProblem(
-  { statusProblem }: ObservedWorkload<KnownExec>,
+  { statusProblem }: ObservedWorkload,
   { pods, newPods, lastStartMs }: Observation,
 ): PodProblem | undefined {
   if (lastStartMs === undefined) return newPods.find(({ problem }) => problem !== undefined)?.problem;

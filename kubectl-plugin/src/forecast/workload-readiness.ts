@@ -3,7 +3,6 @@
 import { isSuspectedAttack } from '../advice/suspected-attacks.ts';
 import { finishSteps } from '@runtime-enforcer/api/base/steps';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
 import { findNarrowedScopes } from '@runtime-enforcer/api/policy/changes/narrowing';
 import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
@@ -12,8 +11,6 @@ import {
   isUntilReady,
   toUntilReadyScopes,
 } from '@runtime-enforcer/api/policy/exceptions/until-ready';
-import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
-import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import {
@@ -21,10 +18,9 @@ import {
   findEnforcementProblem,
 } from '@runtime-enforcer/api/status/nodes/confirmation';
 import { EvidenceGaps, type LostScope } from '../evidence/evidence-gaps.ts';
-import type { WorkloadHistory } from '../evidence/observation.ts';
+import { rulesSinceOf, type WorkloadHistory } from '../evidence/observation.ts';
 import { checkReadiness, type ProtectionChange, type Readiness } from './readiness.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
-import { type Pod, toMs } from '../base/kube-types.ts';
 import {
   type ContainerImage,
   exceptionsOf,
@@ -36,12 +32,10 @@ import {
   toAbsentTraces,
   type WorkloadTraces,
 } from './observed-workloads.ts';
-import { type Finding, findUnreported } from './workload-findings.ts';
+import { type Denial, forecast } from './forecast.ts';
 import { subjectsOf, toHistory } from './workload-history.ts';
 import type { Namespace } from '../model/namespace.ts';
 
-/** The annotation in which plugins up to 0.10.0 stored when they last added rules to a policy. */
-const RULES_SINCE_ANNOTATION = `${EVIDENCE_ANNOTATION}-since`;
 const NOT_COPIED: EnforcementProblem = {
   kind: 'notConfirmed',
   note: 'the controller has not copied the latest change of the cluster policy',
@@ -65,7 +59,7 @@ export interface ReadinessQuestion {
   readonly leastObservedMs?: number | undefined;
 }
 
-export interface WorkloadCheck extends WorkloadTraces, Readiness<Finding> {
+export interface WorkloadCheck extends WorkloadTraces, Readiness {
   readonly namespace: string;
   /**
    * The name of the workload in messages, such as `Deployment shop/web`. The caller must escape unprintable characters
@@ -80,20 +74,6 @@ export interface WorkloadCheck extends WorkloadTraces, Readiness<Finding> {
    */
   readonly scopes: readonly ExceptionScope[];
   readonly rulesSinceMs: number;
-}
-
-/** Returns when a policy was created or last became stricter, whichever is later, in milliseconds since 1970. */
-export function rulesSinceOf({
-  metadata,
-  status,
-}: Pick<WorkloadPolicy, 'status'> & Pick<ClusterWorkloadPolicy, 'metadata'>): number {
-  const times = [
-    metadata.creationTimestamp,
-    metadata.annotations.get(RULES_SINCE_ANNOTATION),
-    status?.rulesSince,
-  ];
-  // Cut off the milliseconds, because this time is compared with the timestamps of pods, which have whole seconds.
-  return Math.floor(Math.max(...times.map(toMs)) / 1_000) * 1_000;
 }
 
 /** Returns the policy without the exceptions with which `--ready-after` keeps workloads in monitor mode. */
@@ -114,8 +94,8 @@ export function checkWorkloads(facts: Namespace, question: ReadinessQuestion): W
  * Whether the stored policy may allow an exec that the planned policy forbids. The status of the stored policy then
  * lacks violations that the planned policy would report.
  */
-export function hasWiderRules(stored: WorkloadPolicy, planned: WorkloadPolicy): boolean {
-  return finishSteps(findNarrowedScopes(stored.spec, planned.spec)).length > 0;
+export function hasWiderRules(stored: WorkloadPolicySpec, planned: WorkloadPolicySpec): boolean {
+  return finishSteps(findNarrowedScopes(stored, planned)).length > 0;
 }
 
 class NamespaceEvidence {
@@ -128,7 +108,9 @@ class NamespaceEvidence {
    */
   readonly #waiting: WorkloadPolicySpec;
   readonly #traces: readonly WorkloadTraces[];
-  readonly #policiesAfter: readonly WorkloadPolicy[];
+  /** The spec that applies to all pods now, if the policy already does. */
+  readonly #before: WorkloadPolicySpec | undefined;
+  readonly #denials: ReadonlyMap<string, readonly Denial[]>;
   /**
    * Whether the policy that is now in the cluster may allow more than the planned rules. Its violations may then miss
    * execs that the planned rules would deny. This is not checked if `rulesSinceMs` is `Infinity`.
@@ -144,15 +126,13 @@ class NamespaceEvidence {
   constructor(facts: Namespace, question: ReadinessQuestion) {
     const { policy, witness, rulesSinceMs = 0, leastObservedMs = 0 } = question;
     const stored = facts.policies.find(({ metadata }) => metadata.name === policy.metadata.name);
-    const others = facts.policies.filter((each) => each !== stored);
     const evidence = { policy, policies: facts.policies };
     this.#facts = facts;
     this.#question = question;
+    // `protect` can convert a policy with `namespaceDefault` into one with `allPods`. The stored version then did not
+    // apply to all pods, so it cannot serve as the previous spec. The converted policy is treated as a new one.
+    this.#before = stored?.spec.binding.allPods === true ? stored.spec : undefined;
     this.#change = {
-      // `protect` can convert a policy with `namespaceDefault` into one with `allPods`. The stored version then did not
-      // apply to all pods, so it cannot serve as the previous spec. The converted policy is treated as a new one.
-      before: stored?.spec.binding.allPods === true ? stored.spec : undefined,
-      after: policy.spec,
       rulesSinceMs: witness === undefined ? Infinity : Math.max(rulesSinceMs, rulesSinceOf(witness)),
       gaps: new EvidenceGaps(witness?.status, policy.spec, witness?.spec),
       showsIntruder: ({ source, exec }) =>
@@ -166,9 +146,9 @@ class NamespaceEvidence {
       const records = witness === undefined ? [] : workload.recordsOf(witness);
       return (workload.exists || records.length > 0) && !workload.isExempt ? toTraces(workload, records) : [];
     });
-    this.#policiesAfter = [...others, policy];
+    this.#denials = Map.groupBy(forecast(facts, { after: [policy] }), ({ workload }) => workload.key);
     this.#isWitnessBehind =
-      witness !== undefined && rulesSinceMs !== Infinity && hasWiderRules(witness, policy);
+      witness !== undefined && rulesSinceMs !== Infinity && hasWiderRules(witness.spec, policy.spec);
     const keys = new Set(this.#traces.map(({ key }) => key));
     this.#vanished = (witness?.status?.lostEvidence ?? [])
       .map(toAbsentTraces)
@@ -193,35 +173,23 @@ class NamespaceEvidence {
    * of its containers to protect mode, nor changes the rules (`changesRules`) while a container stays in protect mode.
    */
   #judge(traces: WorkloadTraces): WorkloadCheck | undefined {
-    const { workload, object, pods, records, containers } = traces;
+    const { key, workload, object, pods, containers } = traces;
     const { policy, changesRules = false } = this.#question;
-    const { before, after, rulesSinceMs } = this.#change;
-    const deniesIn = (spec: typeof before, [container, image]: ContainerImage): boolean =>
+    const { rulesSinceMs } = this.#change;
+    const deniesIn = (spec: WorkloadPolicySpec | undefined, [container, image]: ContainerImage): boolean =>
       spec !== undefined &&
       resolveRules(spec, { container, image, workload }, AFTER_ALL_ENDS).mode === 'protect';
-    const monitored = containers.filter((each) => changesRules || !deniesIn(before, each));
-    const affected = monitored.filter((each) => deniesIn(after, each));
+    const monitored = containers.filter((each) => changesRules || !deniesIn(this.#before, each));
+    const affected = monitored.filter((each) => deniesIn(policy.spec, each));
     if (affected.length === 0) return undefined;
 
-    const subject = this.#facts.workload(workload);
-    const sources = { policy, policies: this.#policiesAfter };
-    const ofOthers = subject.violations
-      .filter((each) => each.policy !== this.#question.witness && each.record.action === 'monitor')
-      .map(({ record }): Finding => ({ source: 'violation', exec: record }));
-    const unreported = findUnreported(
-      sources,
-      { ref: workload, pods, template: object?.template },
-      subject.proposal,
-    );
     const readiness = checkReadiness(this.#change, {
       ...this.#historyOf(traces),
       naming: traces.naming,
       images: pods.length > 0 || object === undefined ? containers : [...containers, ...this.#listSidecars()],
       relatives: this.#listRelatives(traces).map((each) => this.#historyOf(each)),
       statusProblem: this.#findStatusProblem(traces),
-      records,
-      otherExecs: [...unreported, ...ofOthers],
-      enteredContainers: findEntered(object === undefined ? pods : [object.template, ...pods]),
+      denials: this.#denials.get(key) ?? [],
     });
     const namespace = this.#facts.name;
     const isWhole = monitored.length === containers.length;
@@ -303,20 +271,6 @@ function isRelevant(judged: WorkloadCheck): boolean {
   return (
     naming === 'lasting' || (observation.gap !== undefined && (verdict !== 'ready' || waiting.length > 0))
   );
-}
-
-/**
- * Returns the containers that have an exec probe or hook, or that share their process namespace. In these containers,
- * an exec that is recorded as coming from outside is not necessarily a `kubectl exec`.
- */
-export function findEntered(pods: readonly Pod[]): ReadonlySet<string> {
-  const entered = new Set<string>();
-  for (const { spec } of pods) {
-    const sharesProcesses = spec?.shareProcessNamespace === true || spec?.hostPID === true;
-    for (const [container, programs] of hookCommands(spec))
-      if (sharesProcesses || programs.length > 0) entered.add(container);
-  }
-  return entered;
 }
 
 function toTitle(namespace: string, traces: WorkloadTraces): string {

@@ -10,7 +10,8 @@ import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/c
 import { ALLOW, listWaiting, monitor, shell, startRecording } from './scene.ts';
 
 const TASK = shell('uname -p');
-const WARNING = /after you apply these files, protect mode denies .*\n +Deployment web: \/usr\/bin\/dash/;
+const WARNING =
+  /after you apply these files, protect mode will deny .*\n +In Deployment shop\/web .*\n +\/usr\/bin\/dash/;
 
 function roundOf(scope: string): string {
   return `protect ${scope} --mode protect --ready-after 0`;

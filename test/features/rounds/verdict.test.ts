@@ -134,7 +134,7 @@ describe('what would be denied', () => {
     (await cluster.deploy('web')).exec('/tmp/tool', { fileState: 'Created', ...OUTSIDE });
     const text = await preview(cluster);
     expect(text).toMatch(READY);
-    expect(text).toMatch(/through kubectl exec.*\n {2}Deployment shop\/web: \/tmp\/tool\n/);
+    expect(text).toMatch(/shop\/web .*\n {4}\/tmp\/tool, seen once, only through kubectl exec\n/);
   });
 
   it('names a Job that has ended and whose violation the status has lost', async () => {

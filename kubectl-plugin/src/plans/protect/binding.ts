@@ -30,7 +30,7 @@ import {
   WORKLOADS,
 } from '../../cluster/workloads.ts';
 import { OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
-import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { warnOfBinding } from '../denial-preview.ts';
 import { describeMissedContainers, predictContainers } from '../../model/missed-containers.ts';
 import { listPolicies } from '../../model/protection-facts.ts';
 import {
@@ -124,12 +124,6 @@ export async function planBinding(
   if (stopsAllPods(object, resource))
     warnings.push(`${ALL_PODS_STOP}, so the workload is unavailable until a new pod is ready`);
 
-  // Prepare a warning about the recorded shell commands that the new policy would deny. Those commands are stored in
-  // the violations of the workload's earlier policies, so pair every policy of the namespace with the new spec. The new
-  // policy can be one of those earlier policies, but it denies nothing for the workload until the workload is bound.
-  const current = policies.map((each) => (each.metadata.name === policy ? withoutRules(each) : each));
-  const changes = wanted === undefined ? [] : current.map((each) => [each, wanted.spec] as const);
-
   const from = before === undefined ? '' : ` (currently bound to ${quote(before)})`;
   const [verb, done, what] =
     policy === undefined ? ['unbind', 'Unbound', title] : ['bind', 'Bound', `${title} to ${quote(policy)}`];
@@ -137,7 +131,7 @@ export async function planBinding(
   return {
     notes: [
       ...toWarnings(warnings),
-      ...warnOfDeniedCommands(changes, workload),
+      ...(wanted ? await warnOfBinding(connection.reader, workload, wanted) : []),
       `This will ${verb} ${what}${from}.`,
       stall ?? describeRollout(object, resource),
     ],
@@ -171,12 +165,6 @@ function describeIdlePolicy(
   const policy = policies?.filter(isReadable).find(({ metadata }) => metadata.name === name);
   const missed = policy && describeMissedContainers(policy, template, pods);
   return missed === undefined ? [] : [missed];
-}
-
-/** Returns the policy with its violations, but with a spec that denies nothing. */
-function withoutRules(policy: WorkloadPolicy): WorkloadPolicy {
-  const { defaultRules: _defaultRules, ...spec } = policy.spec;
-  return { ...policy, spec: { ...spec, mode: 'monitor', rulesByContainer: new Map(), exceptions: [] } };
 }
 
 /** Returns advice on how to bind or unbind pods that an operator creates, without relabelling a running pod. */

@@ -26,7 +26,7 @@ import {
   type Protection,
   type ProtectionDraft,
 } from './protection-writes.ts';
-import { rulesSinceOf } from '../../forecast/workload-readiness.ts';
+import { rulesSinceOf } from '../../evidence/observation.ts';
 import { planDraft } from './protection-plan.ts';
 import { toGradualEdit } from './gradual-protection.ts';
 import { awaitPolicy } from '../waits.ts';

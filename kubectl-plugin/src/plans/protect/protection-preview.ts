@@ -1,24 +1,14 @@
-// Builds the warnings in the preview of `protect` about what a new or stricter policy would deny. They are based on pod
-// specs, proposals and recorded violations.
+// Builds the general notes in the preview of `protect`, about the pods that a policy for all pods reaches.
 import { managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
-import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import { deniedExecs, type DeniedExec } from '../../forecast/denied-execs.ts';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
-import { AFTER_ALL_ENDS, resolveRules, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
-import { EvidenceGaps } from '../../evidence/evidence-gaps.ts';
+import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
-import { counted } from '../../output/named.ts';
-import { statusErrorOf } from '../../cluster/objects.ts';
 import { type VolumeMount, volumeMounts } from '../../model/pod-volumes.ts';
-import { workloadOfViolation } from '../../model/workload-rows.ts';
 import type { Note, Warning } from '../../base/terminal.ts';
-import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
-import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
 import { isChrootIntoHost } from '../../model/spec-starts.ts';
 import type { Namespace } from '../../model/namespace.ts';
-import { findUnlistable } from '../../advice/present-advice.ts';
 
 /** Matches a path or an image name that ends in Node.js or a launcher of it, such as `/usr/bin/npm` or `node:22`. */
 const NODE_NAME =
@@ -126,84 +116,4 @@ export function previewNodeErrors(titles: readonly string[]): Warning[] {
       details: titles.map((title) => `  ${title}`),
     },
   ];
-}
-
-/**
- * Warns of the execs that monitor mode has reported and that will be denied after a switch to protect mode.
- * @param changes each stored policy with its violations, paired with the spec that it will have
- */
-export function previewDenials(
-  changes: readonly (readonly [policy: WorkloadPolicy, next: WorkloadPolicySpec])[],
-): readonly Warning[] {
-  const denials = changes.flatMap(([policy, spec]) => [...describeDenials(policy, spec)]);
-  const unreadable = changes.flatMap(([policy]) => statusErrorOf(policy) ?? []);
-  const gaps = [
-    ...unreadable.map(({ message }) => describeUnknownDenials(message)),
-    ...describeDisplaced(changes.map(([policy]) => policy)).map(
-      (gap) => `protect mode may deny more than is recorded: ${gap}`,
-    ),
-  ];
-  const warnings = gaps.map((warning): Warning => ({ warning }));
-  const unknown = denials.flatMap((each) => each.unknown);
-  const denied = denials.flatMap((each) => each.denied);
-  if (unknown.length > 0)
-    warnings.push({
-      warning:
-        'the shell commands that these shells ran were not recorded, so it is not known whether protect mode will deny them:',
-      details: unknown,
-    });
-  if (denied.length > 0)
-    warnings.push({
-      warning: 'protect mode denies these executables, which monitor mode has reported:',
-      details: denied,
-    });
-  return [...warnings, ...warnOfDeniedCommands(changes)];
-}
-
-/**
- * Returns the warning that the plugin cannot preview the denials. `cause` says why a policy or status is unreadable.
- */
-export function describeUnknownDenials(cause: string): string {
-  return `it is not known what protect mode denies, because ${cause}`;
-}
-
-/**
- * Checks the violations that `policy` reported in monitor mode against its new spec `next`, and yields one result for
- * each workload. `denied` has a line for each container and executable that `next` denies. `unknown` has the lines for
- * shells whose command was not recorded, so that it is unknown whether `next` denies them.
- */
-function* describeDenials(
-  policy: WorkloadPolicy,
-  next: WorkloadPolicySpec,
-): Generator<Record<'denied' | 'unknown', string[]>> {
-  const { status } = policy;
-  if (status === undefined) return;
-  const records = [...status.violations, ...status.acknowledgedViolations.map(({ violation }) => violation)];
-  const reported = records.filter(
-    (record) => rulesForRecord(policy.spec, record, AFTER_ALL_ENDS).mode === 'monitor',
-  );
-  const gaps = new EvidenceGaps(status, next);
-  for (const [key, violations] of Map.groupBy(reported, workloadOfViolation)) {
-    const { certain = [], doubtful = [] } = Object.groupBy(violations, (each) =>
-      each.executablePath !== '' && gaps.isGap(each) ? 'doubtful' : 'certain',
-    );
-    const describe = (some: readonly ViolationRecord[]): string[] =>
-      deniedExecs({
-        ...policy,
-        spec: next,
-        status: { ...status, violations: some, acknowledgedViolations: [] },
-      }).map((exec) => `  ${key.replace('/', ' ')}: ${describeDeniedExec(exec, policy.metadata.namespace)}`);
-    const denied = describe(certain);
-    const unlistable = denied.length > 0 ? findUnlistable({ ...policy, spec: next }, certain) : undefined;
-    if (unlistable !== undefined) denied.push(`    ${unlistable}`);
-    yield { denied, unknown: describe(doubtful) };
-  }
-}
-
-function describeDeniedExec(
-  { container, executable, occurrences, wasRunning }: DeniedExec,
-  namespace: string,
-): string {
-  const evidence = wasRunning ? 'found running' : `seen ${counted(occurrences, 'time')}`;
-  return `${executable} (container ${container}, namespace ${namespace}, ${evidence})`;
 }

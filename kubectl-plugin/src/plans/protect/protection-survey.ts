@@ -5,16 +5,19 @@ import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-read
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { plugin } from '../../base/command.ts';
+import { oncePerObject } from '../../base/memoize.ts';
 import { prose } from '../../base/prose.ts';
 import type { Note } from '../../base/terminal.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import { anyPolicyOf, PROPOSALS } from '../../cluster/objects.ts';
-import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { warnOfDenials } from '../../views/advice/denial-warning.ts';
+import { type Denial, forecast } from '../../forecast/forecast.ts';
 import { errorsOf } from '../../model/protection-facts.ts';
 import { checkWorkloads, withoutUntilReady } from '../../forecast/workload-readiness.ts';
 import { suggestInitFiles } from './init-files.ts';
 import { CONTINUE, type Plan, toWarnings } from '../plan.ts';
-import { describeUnknownDenials, previewReach, type PreviewTarget } from './protection-preview.ts';
+import { describeUnknownDenials } from '../denial-preview.ts';
+import { previewReach, type PreviewTarget } from './protection-preview.ts';
 import {
   describeImageExceptions,
   findStillMonitored,
@@ -160,16 +163,10 @@ function findWitness(
   return policies.find(({ metadata }) => metadata.name === policy.metadata.name);
 }
 
-/**
- * Returns a pair for each affected namespace that already has the policy or its trial: the existing policy that holds
- * the violations, and the spec that will apply there after the write.
- */
-function listPolicyChanges({ targets, evidence }: PolicyWrite): PolicyChange[] {
-  return targets.flatMap((target) => {
-    const witness = findWitness(target, evidence === 'trial' ? 'trial' : 'policy');
-    return witness === undefined ? [] : [[witness, target.policy.spec] as const];
-  });
-}
+/** Returns the forecast for the namespace of a target. The preview and the refusals ask for the same one. */
+const forecastTarget = oncePerObject(({ namespace, policy }: PreviewTarget): Denial[] =>
+  forecast(namespace, { after: [policy] }),
+);
 
 export async function previewSurvey(
   client: ApiClient,
@@ -181,10 +178,9 @@ export async function previewSurvey(
   const context = {
     offersShells: shellTargets !== undefined,
   };
-  const tasks = previewTasks(
-    targets.filter(({ namespace }) => !monitored.has(namespace.name)),
-    context,
-  );
+  const tasks = targets
+    .filter(({ namespace }) => !monitored.has(namespace.name))
+    .flatMap((target) => previewTasks(target, forecastTarget(target), context));
   const isEarly = tasks.length > 0 && writes.some(({ verb }) => verb !== 'update');
   const losses = writes.flatMap((each) => each.losses);
   const applies = writes
@@ -218,7 +214,7 @@ export async function previewSurvey(
     ),
     ...(await previewFirstStarts(client, switched)),
     ...previewRecordings(survey),
-    ...warnOfDeniedCommands(writes.flatMap(listPolicyChanges)),
+    ...warnOfDenials(targets.flatMap(forecastTarget)),
     ...offerRound(survey, scope),
   ];
   const asks = untried !== undefined || monitored.size > 0 || losses.length > 0;

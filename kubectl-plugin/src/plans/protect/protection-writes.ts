@@ -11,7 +11,8 @@ import { type ObjectHandle, withSpec } from '../../cluster/objects.ts';
 import type { ClusterRequest } from '../../rules/cluster-trial.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { reporting, type Wait, type Write } from '../plan.ts';
-import { describeUnknownDenials, type PreviewTarget } from './protection-preview.ts';
+import { describeUnknownDenials } from '../denial-preview.ts';
+import type { PreviewTarget } from './protection-preview.ts';
 import type { ReadyAfter, GradualRun } from './gradual-protection.ts';
 import type { Namespace } from '../../model/namespace.ts';
 

@@ -73,7 +73,7 @@ import {
   type Protection,
   type ProtectionDraft,
 } from './protection-writes.ts';
-import { rulesSinceOf } from '../../forecast/workload-readiness.ts';
+import { rulesSinceOf } from '../../evidence/observation.ts';
 import { findLeftoverExceptions } from '../../model/deleted-namespaces.ts';
 import { planDraft } from './protection-plan.ts';
 import { toGradualEdit, toGradualRefusal } from './gradual-protection.ts';

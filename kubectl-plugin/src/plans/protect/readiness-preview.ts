@@ -109,7 +109,7 @@ export function previewReadiness(
       'First switch the whole policy to protect mode, with the command that you are running now. Only then can a "policy protect" command from above protect a single workload.',
     );
   const ready = byCause.get(undefined) ?? [];
-  return [...notes, ...describeObservation(ready), ...describePastGaps(ready), ...describeSessions(judged)];
+  return [...notes, ...describeObservation(ready), ...describePastGaps(ready)];
 }
 
 /**
@@ -345,20 +345,6 @@ function describePastGaps(ready: readonly WorkloadCheck[]): string[] {
   if (lines.length === 0) return [];
   return [
     'Violations of these ready workloads may be missing for an earlier period, so only the time since then counts as monitored:',
-    ...lines,
-  ];
-}
-
-function describeSessions(judged: readonly WorkloadCheck[]): string[] {
-  const lines = judged
-    .filter(({ sessions }) => sessions.length > 0)
-    .map(
-      ({ title, sessions }) =>
-        `  ${title}: ${[...new Set(sessions.map(({ exec }) => exec.executablePath))].join(', ')}`,
-    );
-  if (lines.length === 0) return [];
-  return [
-    'Somebody ran these programs through kubectl exec. Protect mode will deny them too, but they do not affect whether a workload is ready:',
     ...lines,
   ];
 }

@@ -67,5 +67,5 @@ function isStale({ policy, namespace }: PreviewTarget): boolean {
   if (stored === undefined || managerOf(stored) !== managerOf(policy)) return false;
   const { generation = 1 } = stored.metadata;
   if ((stored.status?.observedGeneration ?? generation) < generation) return true;
-  return hasWiderRules(stored, policy);
+  return hasWiderRules(stored.spec, policy.spec);
 }

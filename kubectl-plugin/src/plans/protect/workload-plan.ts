@@ -31,7 +31,10 @@ import { describeWorkloads, type WorkloadDetails } from '../../model/workload-ro
 import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
 import { type Batch, CONTINUE, type Plan, type PlanStep, toWarnings, type Task } from '../plan.ts';
 import { planPromotion } from '../proposals/promotion.ts';
-import { previewDenials } from './protection-preview.ts';
+import { forecastSwitch } from '../../forecast/forecast.ts';
+import type { Namespace } from '../../model/namespace.ts';
+import { warnOfDenials } from '../../views/advice/denial-warning.ts';
+import { warnOfGaps } from '../denial-preview.ts';
 import { warnOfRecordings } from './recording.ts';
 import { writeRules } from '../rules/stricter-rules.ts';
 import { awaitPods } from '../rollout-wait.ts';
@@ -59,6 +62,7 @@ const PARALLEL_MODE_CHANGES = 10;
 
 /** A workload that `protect workloads` or `unprotect workloads` may change. */
 export interface Candidate extends WorkloadDetails {
+  readonly namespace: Namespace;
   readonly isTerminating: boolean;
   /** Whether the workload has pods now, or owns a Job that ran under the workload's policy. */
   readonly hasRun: boolean;
@@ -121,7 +125,7 @@ export async function listCandidates(
       const { row, own, object, owned } = workload;
       const jobs = object === undefined ? [] : owned;
       const hasRun = row.pods > 0 || jobs.some((job) => labelOf(job) === own?.metadata.name);
-      return { ...workload, hasRun, stepRisks, isTerminating: terminating.has(facts.name) };
+      return { ...workload, namespace: facts, hasRun, stepRisks, isTerminating: terminating.has(facts.name) };
     });
   });
 }
@@ -157,7 +161,9 @@ export function planWorkloads(
   const switched = planned.flatMap(({ workload: { own }, step }) =>
     own && has({ step }, 'protect') ? own : [],
   );
-  const denials = previewDenials(switched.map((own) => [own, { ...own.spec, mode: 'protect' }] as const));
+  const denials = planned.flatMap(({ workload: { namespace, ref, own }, step }) =>
+    own && has({ step }, 'protect') ? forecastSwitch(namespace, own, [namespace.workload(ref)]) : [],
+  );
   const present = planned.length === 1 ? 'is' : 'are';
   const verb = rollout.parallel === undefined ? 'will be' : present;
   const report = {
@@ -168,7 +174,8 @@ export function planWorkloads(
     ...toWarnings(describeRisks(planned)),
     ...planned.flatMap((entry) => warnOfStall(entry) ?? []),
     ...warnOfRecordings([...new Set(switched)]),
-    ...denials,
+    ...warnOfGaps(switched),
+    ...warnOfDenials(denials),
   ];
   const steps = [...toBatches(connection, planned, rollout), report];
   return { planned, leftOut, summary, notes, question: CONTINUE, steps };

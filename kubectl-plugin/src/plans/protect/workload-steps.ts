@@ -2,14 +2,15 @@
 // the objects in the cluster, so an interrupted command continues where it stopped when it is run again.
 import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
 import { restrictPolicy } from '../../review/policy-restriction.ts';
-import { findNewlyDeniedEntrypoints } from '../../forecast/denied-commands.ts';
+import { describeFile } from '../../forecast/denial-causes.ts';
 import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { deniedExecs } from '../../forecast/denied-execs.ts';
+import { type Denial, forecastSwitch, stopsContainer } from '../../forecast/forecast.ts';
+import { Namespace } from '../../model/namespace.ts';
 import { isReported } from '@runtime-enforcer/api/status/nodes/confirmation';
 import { type LabelSelector, matchesLabels } from '@runtime-enforcer/kube/label-selector';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
@@ -21,7 +22,6 @@ import type { WorkloadDetails } from '../../model/workload-rows.ts';
 import { containerNames } from '../../cluster/workloads.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { mayRepeat } from '../rules/entrypoint-refusal.ts';
 import type { Step } from '../steps/step.ts';
 
 /**
@@ -226,14 +226,16 @@ function findUnbindStep(workload: WorkloadDetails, own: WorkloadPolicy): Workloa
  * Returns the executables in a policy's unacknowledged violations that protect mode would deny. Acknowledged violations
  * are left out, because the user has already reviewed them. Execs that only a temporary exception allows are included.
  */
-export function findActiveDenials({ metadata, spec, status }: WorkloadPolicy): readonly string[] {
-  if (status === undefined) return [];
-  const denied = deniedExecs({
-    metadata,
-    spec: { ...spec, mode: 'protect' },
-    status: { ...status, acknowledgedViolations: [] },
-  });
-  return [...new Set(denied.map(({ executable }) => executable))];
+export function findActiveDenials(policy: WorkloadPolicy): readonly string[] {
+  const active = forecastViolations(policy).filter(({ isAcknowledged }) => isAcknowledged !== true);
+  return [...new Set(active.map(describeFile))];
+}
+
+/** Forecasts a switch to protect mode from the policy's own violations, and from the specs of `workload` if it is given. */
+function forecastViolations(policy: WorkloadPolicy, workload?: WorkloadDetails): Denial[] {
+  const objects = workload?.object && [workload.object];
+  const contents = { name: policy.metadata.namespace, policies: [policy], objects, pods: workload?.pods };
+  return forecastSwitch(new Namespace(contents), policy);
 }
 
 function findMonitorStep(workload: WorkloadDetails, options: StepOptions): WorkloadStep {
@@ -361,10 +363,7 @@ function findProtectStep(workload: WorkloadDetails): WorkloadStep {
   if (denied.length > 0)
     return manual(`protect mode would deny ${shortList(denied, 'violations')}`, { kind: 'violations' });
   // An acknowledgement accepts that a program will be denied. But without its entrypoint, a container cannot start.
-  const pods = [workload.object?.template ?? [], workload.pods].flat();
-  const entrypoint = findNewlyDeniedEntrypoints(own, { ...own.spec, mode: 'protect' }).find((record) =>
-    pods.some((pod) => mayRepeat(record, pod, { isActive: false })),
-  );
+  const entrypoint = forecastViolations(own, workload).find(stopsContainer)?.exec;
   if (entrypoint !== undefined) {
     const reason = `protect mode would deny the entrypoint ${entrypoint.executablePath}, so allow it, or run "policy protect --yes" if the container no longer uses it`;
     return manual(reason, { kind: 'showPolicy', policy: metadata.name });

@@ -1,5 +1,6 @@
 // Builds the part of the preview of `protect` that lists, for each workload, the programs that the policy does not
 // allow. Each program comes with the reason and with a command that resolves it.
+import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
 import { withSettings } from '@runtime-enforcer/api/policy/effective-rules';
 import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -7,6 +8,7 @@ import { describeCosts } from '@runtime-enforcer/api/policy/setting-texts';
 import { type Command, plugin } from '../../base/command.ts';
 import { scopeFor } from '../../evidence/narrow-scope.ts';
 import type { Advice } from '../../advice/adviser.ts';
+import { isIntendedDenial } from '../../advice/doubts.ts';
 import { listPrinted } from '../../advice/outlets.ts';
 import { indentLine, type Line } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
@@ -15,9 +17,9 @@ import { counted } from '../../output/named.ts';
 import { adviseOnNeed, listAllowCommands } from '../../views/advice/next-steps.ts';
 import { type InitFilling, MAX_INIT_MOUNTS } from '../../model/pod-volumes.ts';
 import { explainCommand, settingsCommand } from '../../views/advice/violation-remedies.ts';
-import { findFindings, type Finding } from '../../forecast/workload-findings.ts';
+import type { Denial } from '../../forecast/forecast.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
-import { listPoliciesAfter, type PreviewTarget } from './protection-preview.ts';
+import type { PreviewTarget } from './protection-preview.ts';
 import { followsDefault } from '../../rules/needs.ts';
 import { adviseNow, rulesFor } from '../../advice/present-advice.ts';
 
@@ -39,35 +41,63 @@ type TaskAdvice = Paragraph & { readonly showsEvidence?: true };
  * Returns one warning for each workload that runs files which the policy does not allow. The warning lists those files,
  * and says what the user can do about each one.
  */
-export function previewTasks(targets: readonly PreviewTarget[], context: TaskContext): Warning[] {
+export function previewTasks(
+  target: PreviewTarget,
+  denials: readonly Denial[],
+  context: TaskContext,
+): Warning[] {
+  const { namespace } = target;
+  const policy = withLastingExceptions(target.policy);
   const warnings: Warning[] = [];
-  for (const target of targets) {
-    const { namespace } = target;
-    const policy = withLastingExceptions(target.policy);
-    const policies = listPoliciesAfter({ namespace, policy });
-    for (const [{ title }, all] of findFindings({ namespace, policy, policies })) {
-      const execs = context.offersShells ? all.map(({ exec }) => exec) : [];
-      const steps = adviseNow(policy, [], execs);
-      const findings = all.filter((_, index) => steps[index]?.entry === undefined);
-      if (findings.length === 0) continue;
-      const tasks = findings
-        .slice(0, SHOWN_FILES)
-        .map((finding) => ({ finding, advice: adviseOn(finding, policy, namespace.policies) }));
-      const details = formatTasks(tasks);
-      const further = findings.length - SHOWN_FILES;
-      if (further > 0)
-        details.push(
-          `After you have resolved the files above, the next preview shows ${counted(further, 'further file')}.`,
-        );
-      const warning = `${title} runs what the policy does not allow:`;
-      warnings.push({ warning, details: details.map(indentLine) });
-    }
+  for (const [workload, own] of Map.groupBy(denials, (each) => each.workload)) {
+    if (!workload.isActive && workload.violations.every(({ isAcknowledged }) => isAcknowledged)) continue;
+    const all = selectTasks(own).map((each) => placed(each, target));
+    const steps = adviseNow(policy, [], context.offersShells ? all.map(({ exec }) => exec) : []);
+    const findings = all.filter((_, index) => steps[index]?.entry === undefined);
+    if (findings.length === 0) continue;
+    const tasks = findings
+      .slice(0, SHOWN_FILES)
+      .map((finding) => ({ finding, advice: adviseOn(finding, policy, namespace.policies) }));
+    const details = formatTasks(tasks);
+    const further = findings.length - SHOWN_FILES;
+    if (further > 0)
+      details.push(
+        `After you have resolved the files above, the next preview shows ${counted(further, 'further file')}.`,
+      );
+    const warning = `${workload.title} runs what the policy does not allow:`;
+    warnings.push({ warning, details: details.map(indentLine) });
   }
   return warnings;
 }
 
+/**
+ * Returns the first denial of each file of one workload. A file is skipped if its violation was acknowledged, or if it
+ * is denied on purpose, unless the pod spec starts it. Learned shells are left to shell-exceptions.ts.
+ */
+function selectTasks(denials: readonly Denial[]): Denial[] {
+  const violations = denials[0]?.workload.violations ?? [];
+  const settled = new Set(
+    violations
+      .filter((each) => each.isAcknowledged || isIntendedDenial(each.record))
+      .map(({ record }) => pathKey(record)),
+  );
+  const byFile = new Map<string, Denial>();
+  for (const denial of denials) {
+    const { source, exec, reason, certainty } = denial;
+    if (source === 'violation' && (exec.executablePath === '' || exec.loadedAs === 'Script')) continue;
+    if (source === 'entrypoint' || (reason === 'Caller' ? source === 'learning' : certainty !== 'certain'))
+      continue;
+    if (source === 'spec' || !settled.has(pathKey(exec))) byFile.getOrInsert(pathKey(exec), denial);
+  }
+  return [...byFile.values()];
+}
+
+function placed<T extends Denial>(denial: T, { namespace }: PreviewTarget): T {
+  return { ...denial, exec: namespace.place(denial.exec) };
+}
+
 /** Returns the command that allows the file, or else one that shows details about it. Empty if no command helps. */
-export function findFirstCommand(finding: Finding, target: PreviewTarget): Command[] {
+export function findFirstCommand(finding: Denial, target: PreviewTarget): Command[] {
   return findFirstAdvice(finding, target)?.commands?.slice(0, 1) ?? [];
 }
 
@@ -75,24 +105,20 @@ export function findFirstCommand(finding: Finding, target: PreviewTarget): Comma
  * Returns a suggested command that allows an exec or starts recording its arguments, with a sentence that introduces
  * it. Returns undefined if there is no such command.
  */
-export function findAllowCommand(finding: Finding, target: PreviewTarget): Paragraph | undefined {
+export function findAllowCommand(finding: Denial, target: PreviewTarget): Paragraph | undefined {
   const advice = findFirstAdvice(finding, target);
   return advice?.showsEvidence === true ? undefined : advice;
 }
 
-function findFirstAdvice(finding: Finding, target: PreviewTarget): TaskAdvice | undefined {
-  const exec = target.namespace.place(finding.exec);
-  const advice = adviseOn(
-    { ...finding, exec },
-    withLastingExceptions(target.policy),
-    target.namespace.policies,
-  );
+function findFirstAdvice(finding: Denial, target: PreviewTarget): TaskAdvice | undefined {
+  const policy = withLastingExceptions(target.policy);
+  const advice = adviseOn(placed(finding, target), policy, target.namespace.policies);
   return advice.find(({ commands = [] }) => commands.length > 0);
 }
 
 /**
- * Returns the policy without its temporary exceptions. The preview checks against this policy, so that it also warns of
- * programs that will be denied once those exceptions have ended.
+ * Returns the policy without its temporary exceptions. The suggestions are for this policy, so that a program which
+ * only such an exception allows gets a lasting rule.
  */
 function withLastingExceptions(policy: WorkloadPolicy): WorkloadPolicy {
   const exceptions = (policy.spec.exceptions ?? []).filter(({ until }) => until === undefined);
@@ -103,7 +129,7 @@ function withLastingExceptions(policy: WorkloadPolicy): WorkloadPolicy {
  * Lists the files that a workload runs and its policy does not allow, each followed by what the user can do. If that
  * text is the same for several files, it is printed once below them.
  */
-function formatTasks(tasks: readonly { finding: Finding; advice: readonly Paragraph[] }[]): Line[] {
+function formatTasks(tasks: readonly { finding: Denial; advice: readonly Paragraph[] }[]): Line[] {
   const groups = Map.groupBy(tasks, ({ advice }) => JSON.stringify(advice));
   return [...groups.values()].flatMap((equal) => [
     ...equal.map(({ finding }) => describeFinding(finding)),
@@ -111,7 +137,7 @@ function formatTasks(tasks: readonly { finding: Finding; advice: readonly Paragr
   ]);
 }
 
-function describeFinding(finding: Finding): string {
+function describeFinding(finding: Denial): string {
   const { containerName, executablePath, loadedAs } = finding.exec;
   const use = `Container ${containerName} ${loadedAs === 'Library' ? 'loads' : 'starts'}`;
   switch (finding.source) {
@@ -119,6 +145,7 @@ function describeFinding(finding: Finding): string {
       return `${use} files of the host, according to the pod spec.`;
     case 'spec':
       return `${use} ${executablePath} from volume ${finding.volume}, according to the pod spec.`;
+    case 'entrypoint':
     case 'violation':
       return `${use} ${executablePath}, according to a recorded violation.`;
     case 'learning':
@@ -127,7 +154,7 @@ function describeFinding(finding: Finding): string {
 }
 
 function adviseOn(
-  finding: Finding,
+  finding: Denial,
   policy: WorkloadPolicy,
   neighbours: readonly WorkloadPolicy[],
 ): TaskAdvice[] {
@@ -193,7 +220,7 @@ function describeFilling(filling: InitFilling | undefined): string {
  * Says how to allow a file that a violation or learning has recorded. If there is no rule that the preview of `protect`
  * may suggest for the file, the result has a command that shows what was recorded about it.
  */
-function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
+function describeAdvice(finding: Denial, step: Advice): TaskAdvice[] {
   const { suspicion, policy } = step;
   const { namespace } = policy.metadata;
   const signs =

@@ -4,21 +4,19 @@ import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
 import { listUnseenStarts } from '@runtime-enforcer/api/learning/learning-coverage';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import { plugin } from '../../base/command.ts';
-import { findNewlyDeniedEntrypoints } from '../../forecast/denied-commands.ts';
+import { type Denial, stopsContainer } from '../../forecast/forecast.ts';
 import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { isOfImage } from '@runtime-enforcer/api/schema/image-reference';
 import { REPORT_DELAY_MS } from '../../evidence/observation.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { findStartMs } from '../../forecast/workload-history.ts';
-import { workloadOfViolation } from '../../model/workload-rows.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
+import { forecastChanges } from '../denial-preview.ts';
 
 const INSIST = 'To switch to protect mode anyway, run the command with --yes.';
 
@@ -51,33 +49,23 @@ export async function findEntrypointHarm(
   next: WorkloadPolicySpec,
 ): Promise<PluginError | undefined> {
   const { name, namespace } = policy.metadata;
+  const denied = (await forecastChanges(client, [[policy, next]])).filter(stopsContainer);
+  if (denied.length > 0) {
+    const advice = 'If the workload needs the entrypoint, allow it first. The command below shows how.';
+    const commands = [plugin`violations -n ${namespace}`];
+    return new PluginError(describeStopped(denied), {
+      text: `${advice} ${INSIST}`,
+      onPage: advice,
+      commands,
+    });
+  }
+
   const modeOf = (spec: WorkloadPolicySpec, container: string) =>
     resolveRules(spec, { container }, AFTER_ALL_ENDS).mode;
-  const records = findNewlyDeniedEntrypoints(policy, next);
   const unseen = listUnseenStarts(next, readLearnedCalls(policy)).filter(
     (container) => modeOf(next, container) === 'protect' && modeOf(policy.spec, container) !== 'protect',
   );
-  if (records.length === 0 && unseen.length === 0) return undefined;
-
   const listed = await readNamespace(client, namespace, PODS_AND_OBJECTS);
-  const denied = records.filter((record) => {
-    const workload = listed.workloadOfRecord(record);
-    if (!workload.isActive) return listed.forbidden.length > 0;
-    const isActive = policy.status?.violations.includes(record) === true;
-    return workload.specs.some((pod) => mayRepeat(record, pod, { isActive }));
-  });
-  if (denied.length > 0) {
-    const entrypoints = denied.map(
-      (each) =>
-        `${each.executablePath} (container ${each.containerName} of ${workloadOfViolation(each).replace('/', ' ')})`,
-    );
-    const advice = 'If the workload needs the entrypoint, allow it first. The command below shows how.';
-    return new PluginError(
-      `protect mode would deny an entrypoint, so its container could never start again: ${[...new Set(entrypoints)].join(', ')}`,
-      { text: `${advice} ${INSIST}`, onPage: advice, commands: [plugin`violations -n ${namespace}`] },
-    );
-  }
-
   // If a pod has started under the policy, an entrypoint that the policy lacks would be among the violations.
   const hasStarted = (pod: Pod): boolean =>
     labelsOf(pod).get(POLICY_LABEL) === name &&
@@ -88,17 +76,10 @@ export async function findEntrypointHarm(
   return new PluginError(describeUnseen(unseen), { text: `${advice} ${INSIST}`, onPage: advice });
 }
 
-/**
- * Whether a pod still has the container whose entrypoint was a violation. A container of `kubectl debug` does not
- * count, because it never starts again. After an acknowledgement, neither does a container that has another image now.
- */
-export function mayRepeat(
-  record: ViolationRecord,
-  { spec }: Pod,
-  { isActive }: { readonly isActive: boolean },
-): boolean {
-  return [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].some(
-    ({ name, image = '' }) =>
-      name === record.containerName && (isActive || isOfImage(image, record.image ?? image)),
+/** Says which containers could not start any more, for a refusal. */
+function describeStopped(denied: readonly Denial[]): string {
+  const entrypoints = denied.map(
+    ({ exec, workload }) => `${exec.executablePath} (container ${exec.containerName} of ${workload.title})`,
   );
+  return `protect mode would deny an entrypoint, so its container could never start again: ${[...new Set(entrypoints)].join(', ')}`;
 }

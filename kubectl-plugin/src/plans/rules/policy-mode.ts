@@ -21,10 +21,9 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { toExceptionChange } from '../../rules/policy-exceptions.ts';
-import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { type Plan, reporting, saying, type Write } from '../plan.ts';
-import { describeUnknownDenials, previewDenials } from '../protect/protection-preview.ts';
+import { describeUnknownDenials, warnOfChanges } from '../denial-preview.ts';
 import { clusterWords } from '../protect/namespace-policy.ts';
 import { warnOfRecordings } from '../protect/recording.ts';
 import { previewRefusalsOf } from '../protect/refusal-preview.ts';
@@ -63,7 +62,10 @@ export async function planMode(
       ...warnOfRecordings([policyOrOutlineOf(next)]),
       ...(await previewProtection(connection, policyOrOutlineOf(current), policyOrOutlineOf(next))),
     );
-  const harm = await findHarm(connection, policyOrOutlineOf(current), policyOrOutlineOf(next));
+  const harm =
+    mode === 'protect'
+      ? await findHarm(connection, policyOrOutlineOf(current), policyOrOutlineOf(next))
+      : undefined;
   const write = async () => await target.update(change);
   return { notes, harm, steps: [{ write, ...reportMode(title, mode) }, wait] };
 }
@@ -74,7 +76,10 @@ async function findHarm({ reader }: Connection, before: WorkloadPolicy, after: W
 
 async function previewProtection({ reader }: Connection, before: WorkloadPolicy, after: WorkloadPolicy) {
   if (before.unreadable) return [{ warning: describeUnknownDenials(before.unreadable.cause) }];
-  return [...(await previewRefusalsOf(reader, after)), ...previewDenials([[before, after.spec]])];
+  return [
+    ...(await previewRefusalsOf(reader, after)),
+    ...(await warnOfChanges(reader, [[before, after.spec]])),
+  ];
 }
 
 /**
@@ -147,7 +152,7 @@ export async function planCanary(
   const write = async () => await target.update(change);
   const after = policyOrOutlineOf(change(current));
   return {
-    notes: warnOfDeniedCommands([[policyOrOutlineOf(current), after.spec]]),
+    notes: await warnOfChanges(connection.reader, [[policyOrOutlineOf(current), after.spec]]),
     steps: [{ write, done: report('are'), would: report('would be') }, awaitPolicy(target, { change })],
   };
 }

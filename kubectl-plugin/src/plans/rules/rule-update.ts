@@ -42,7 +42,7 @@ import {
 } from '../../rules/policy-exceptions.ts';
 import { changeWarnings, editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
-import { listCopyChanges, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { listCopyChanges, warnOfChanges } from '../denial-preview.ts';
 import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
 import { remedyCommand } from '../../views/advice/violation-remedies.ts';
 import {
@@ -294,7 +294,7 @@ async function warnOfRecords(
   const changes = managed
     ? listCopyChanges(managed, clusterPolicyOf(edited))
     : [[source.policy, spec] as const];
-  return [...describeLost(findEvidence(lost, spec)), ...warnOfDeniedCommands(changes)];
+  return [...describeLost(findEvidence(lost, spec)), ...(await warnOfChanges(reader, changes))];
 }
 
 /**

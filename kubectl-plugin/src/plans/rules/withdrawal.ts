@@ -23,7 +23,7 @@ import {
   namespacedExceptions,
   toExceptionChange,
 } from '../../rules/policy-exceptions.ts';
-import { listCopyChanges, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { listCopyChanges, warnOfChanges } from '../denial-preview.ts';
 import { describeWithdrawal } from '../../views/exceptions/withdrawal-effect.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
@@ -126,7 +126,7 @@ export async function planExceptionRemoval(
       ? listCopyChanges(copies ?? [], clusterPolicyOf(edited))
       : [[policyOf(object), policyOf(edited).spec] as const];
   return {
-    notes: [effect, ...warnOfDeniedCommands(changes)],
+    notes: [effect, ...(await warnOfChanges(reader, changes))],
     steps: [{ write: async () => await target.update(change), ...reporting('Withdrew', 'withdraw', what) }],
   };
 }

@@ -3,12 +3,22 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { statusErrorOf } from '../../cluster/objects.ts';
-import { DenialForecast, type ForecastDenial } from '../../forecast/denial-forecast.ts';
+import { describeFile } from '../../forecast/denial-causes.ts';
+import { type Denial, forecast, forecastSwitch } from '../../forecast/forecast.ts';
 import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
 import type { WorkloadDetails } from '../../model/workload-rows.ts';
 import { findMissedPods } from '../protect/workload-steps.ts';
 import type { Step } from './step.ts';
 import type { Namespace } from '../../model/namespace.ts';
+
+export interface ForecastDenial {
+  /** The name of the policy that would deny the exec. */
+  readonly policy: string;
+  /** The program, for a message. A tenant chose this path. */
+  readonly path: string;
+  /** The name of the proposal that has the exec. It is undefined if the exec is known from a violation. */
+  readonly proposal?: string;
+}
 
 export type Risk =
   | { readonly kind: 'outage'; readonly outage: string; readonly readyFor: WorkloadPolicy | undefined }
@@ -20,14 +30,16 @@ export type Risk =
 
 /** Checks the steps for the workloads of one namespace. */
 export class StepRisks {
-  readonly #policies: readonly WorkloadPolicy[];
-  readonly #forecast: DenialForecast;
+  readonly #namespace: Namespace;
+  readonly #workloads: readonly WorkloadDetails[];
+  /** All workloads of a shared policy ask about the same switch, so its forecast is computed only once. */
+  readonly #switches = new Map<WorkloadPolicy, ForecastDenial | undefined>();
   /** A workload that is not ready for the protect mode of the namespace's policy with `allPods`, if there is one. */
   readonly #unready: NamedReadiness | undefined;
 
   constructor(facts: Namespace, workloads: readonly WorkloadDetails[], verdicts: readonly NamedReadiness[]) {
-    this.#policies = facts.policies;
-    this.#forecast = new DenialForecast(facts, workloads);
+    this.#namespace = facts;
+    this.#workloads = workloads;
     const checked = verdicts.flatMap((each) => underNamespacePolicy(each) ?? []);
     // If every workload is scaled to zero, none can become ready, and `--ready-after` would never protect one. Such a
     // namespace is treated like an empty one, whose later workloads are protected from their first start too.
@@ -65,25 +77,58 @@ export class StepRisks {
   /** Returns a recorded exec that a policy would deny after a restart of the workload. */
   findInRestart(workload: WorkloadDetails): ForecastDenial | undefined {
     const isAutoBound = findMissedPods(workload) !== undefined;
-    return this.#forecast.inNewPod(workload, isAutoBound ? workload.intended?.metadata.name : undefined);
+    return this.#findInNewPod(workload, isAutoBound ? workload.intended?.metadata.name : undefined);
   }
 
   /** Checks the replacement of the workload's pods by pods that name `policy` in their label. */
   #findInRollout(workload: WorkloadDetails, policy: string | undefined): Risk | undefined {
-    const denial = this.#forecast.inNewPod(workload, policy);
+    const denial = this.#findInNewPod(workload, policy);
     return denial && { kind: 'denialInNewPod', denial };
+  }
+
+  /**
+   * Returns a recorded exec that a policy would deny in the workload's next pod. That includes an exec which is already
+   * forbidden, because a running pod may have made it at its start, before protect mode began.
+   */
+  #findInNewPod({ ref }: WorkloadDetails, boundTo: string | undefined): ForecastDenial | undefined {
+    const workloads = [this.#namespace.workload(ref)];
+    return findRecorded(forecast(this.#namespace, { workloads, rollout: { boundTo } }));
+  }
+
+  #findAfterSwitch(policy: WorkloadPolicy): ForecastDenial | undefined {
+    const namespace = this.#namespace;
+    // The policy's own violations include those of workloads that are not listed now, such as a finished Job.
+    const workloads = new Set([
+      ...(policy.status?.violations ?? []).map((record) => namespace.workloadOfRecord(record)),
+      ...this.#workloads
+        .filter((each) => each.policies.includes(policy))
+        .map(({ ref }) => namespace.workload(ref)),
+    ]);
+    return findRecorded(forecastSwitch(namespace, policy, [...workloads]));
   }
 
   /** Checks the switch of a policy of this namespace to protect mode. */
   #findInSwitch(name: string | undefined): Risk | undefined {
-    const policy = this.#policies.find(({ metadata }) => metadata.name === name);
+    const policy = this.#namespace.policies.find(({ metadata }) => metadata.name === name);
     if (policy === undefined || !isReadable(policy) || statusErrorOf(policy) !== undefined)
       return { kind: 'unknown' };
-    const denial = this.#forecast.afterSwitch(policy);
+    const denial = this.#switches.getOrInsertComputed(policy, () => this.#findAfterSwitch(policy));
     if (denial !== undefined) return { kind: 'denialAfterSwitch', policy, denial };
     if (policy.spec.binding.allPods !== true || this.#unready === undefined) return undefined;
     return { kind: 'notReady', policy, workloadTitle: this.#unready.title };
   }
+}
+
+/** Returns the first denial that is known from a violation or from learning, and that the user has not acknowledged. */
+function findRecorded(denials: readonly Denial[]): ForecastDenial | undefined {
+  for (const denial of denials) {
+    if (denial.begins === 'never' || denial.isAcknowledged === true) continue;
+    const found = { policy: denial.policy.metadata.name, path: describeFile(denial) };
+    if (denial.source === 'violation') return found;
+    if (denial.source === 'learning' && denial.role !== 'session' && denial.certainty === 'certain')
+      return { ...found, proposal: denial.proposal };
+  }
+  return undefined;
 }
 
 /** Returns a workload's readiness under the policy of its namespace, if that policy monitors it. */

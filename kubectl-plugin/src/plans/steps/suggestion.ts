@@ -2,8 +2,7 @@
 // anything else, so a step with a risk is replaced by a command that changes nothing.
 import type { Command } from '../../base/command.ts';
 import { type Prose, prose, withCommand } from '../../base/prose.ts';
-import type { ForecastDenial } from '../../forecast/denial-forecast.ts';
-import type { Risk } from './risks.ts';
+import type { ForecastDenial, Risk } from './risks.ts';
 import { listCommands, type Step, type StepSubject } from './step.ts';
 
 export interface Suggestion {

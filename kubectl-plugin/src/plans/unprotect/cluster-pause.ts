@@ -24,7 +24,7 @@ import {
 } from '../../cluster/objects.ts';
 import { shortList } from '../../output/named.ts';
 import { toTemporaryChange } from '../../rules/policy-exceptions.ts';
-import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { type PolicyChange, warnOfChanges } from '../denial-preview.ts';
 import { listCopies } from '../../model/protection-facts.ts';
 import { type Plan, reporting, saying, type Wait, type Write } from '../plan.ts';
 import { toCopyChange, toUpdatedCopy } from '../policy-copies.ts';
@@ -78,7 +78,10 @@ export async function planClusterPause(
       : { write, ...reporting('Ended', 'end', `the temporary monitor mode of ${title}`) };
   const copies = (await listCopies(reader, name)) ?? [];
   return await withoutFutileWaits(reader, {
-    notes: warnOfDeniedCommands(copies.map((copy): PolicyChange => [copy, update(copy).spec])),
+    notes: await warnOfChanges(
+      reader,
+      copies.map((copy): PolicyChange => [copy, update(copy).spec]),
+    ),
     // An earlier run may have been interrupted, so update the copies even if the cluster policy is unchanged.
     steps: [report, ...following],
   });

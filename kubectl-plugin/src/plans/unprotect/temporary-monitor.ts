@@ -53,7 +53,7 @@ import {
 } from '../plan.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
-import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { type PolicyChange, warnOfChanges } from '../denial-preview.ts';
 import { monitorCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
 
@@ -191,7 +191,7 @@ export async function planTemporaryMonitor(
     );
   };
   return {
-    notes: [...toWarnings(notes), ...warnOfDeniedCommands(closed)],
+    notes: [...toWarnings(notes), ...(await warnOfChanges(connection.reader, closed))],
     // Send all writes before the first wait, so that a slow node does not delay stopping the denials elsewhere.
     steps: [
       ...tryingAll([

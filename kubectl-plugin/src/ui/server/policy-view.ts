@@ -17,7 +17,9 @@ import {
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { plugin } from '../../base/command.ts';
 import { formatProse, prose } from '../../base/prose.ts';
-import { deniedExecs } from '../../forecast/denied-execs.ts';
+import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
+import { describeFile, describeSource } from '../../forecast/denial-causes.ts';
+import { forecastSwitch } from '../../forecast/forecast.ts';
 import { isReported, rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
@@ -81,10 +83,25 @@ export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page
       page,
     ),
     unbound: rows.filter(({ unboundPolicy }) => unboundPolicy === metadata.name),
-    denied: deniedExecs({ ...policy, spec: { ...spec, mode: 'protect' } }),
+    denied: listDenied(policy, model),
     acknowledged: status?.acknowledgedViolations ?? [],
     exceptions: listOwnExceptions(policy, model),
   };
+}
+
+/** Lists the files that the policy denies in protect mode, each with its container and with how the exec is known. */
+function listDenied(policy: WorkloadPolicy, { namespace }: NamespaceModel) {
+  const byFile = Map.groupBy(forecastSwitch(namespace, policy), ({ exec }) => pathKey(exec));
+  return [...byFile.values()].flatMap((denials) => {
+    const first = denials.find(({ source }) => source === 'violation') ?? denials[0];
+    if (first === undefined) return [];
+    return {
+      container: first.exec.containerName,
+      executable: describeFile(first),
+      source: describeSource(first, denials),
+      wasRunning: denials.some(({ exec }) => exec.origin === 'snapshot'),
+    };
+  });
 }
 
 function listOwnExceptions(policy: WorkloadPolicy, model: NamespaceModel): ExceptionRow[] {

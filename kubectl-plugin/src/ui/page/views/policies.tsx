@@ -125,7 +125,7 @@ function DeniedPrograms({ view: { policy, denied } }: { view: ViewOf<'policy'> }
           ? 'Programs that will be denied when they next start'
           : 'Programs that protect mode would deny'
       }
-      lead="These programs were started in a container, or were already running there"
+      lead="These programs are known from violations, from learning, or from the specs of the pods"
       tools={<POLICY_COLUMNS.Violations {...policy} />}
     >
       {denied.length === 0 && (
@@ -136,10 +136,10 @@ function DeniedPrograms({ view: { policy, denied } }: { view: ViewOf<'policy'> }
         </p>
       )}
       <ul class="rows">
-        {denied.map(({ executable, container, occurrences, wasRunning }) => (
+        {denied.map(({ executable, container, source, wasRunning }) => (
           <Item
             title={<Path path={executable} />}
-            note={`Container ${container} · seen ${counted(occurrences, 'time')}`}
+            note={wasRunning ? `Container ${container}` : `Container ${container} · ${source}`}
           >
             {wasRunning && <Badge tone="amber">Found running</Badge>}
           </Item>

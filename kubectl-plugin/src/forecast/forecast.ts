@@ -1,0 +1,345 @@
+// Forecasts which known execs a change of policies would deny. Every preview, warning, refusal, next step and check of
+// readiness filters the result of `forecast`, so that commands which make the same change cannot disagree.
+import { isDeepStrictEqual } from 'node:util';
+import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
+import {
+  type AppliedPolicy,
+  isImplicit,
+  isTrial,
+  managerOf,
+  type NamespacePolicies,
+  selectPolicies,
+  summarizePolicies,
+} from '@runtime-enforcer/api/policy/applied-policies';
+import { AFTER_ALL_ENDS, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { asViolation, decideRecorded, isHiddenByRedaction } from '@runtime-enforcer/api/policy/recorded-exec';
+import { listedCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
+import { MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
+import { isConditionReason, type ViolationReason } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { isOfImage } from '@runtime-enforcer/api/schema/image-reference';
+import { isMultiCall } from '@runtime-enforcer/api/shell/known-programs';
+import { attributeExec } from '@runtime-enforcer/api/status/violations/exec-attribution';
+import { clusterNowMs } from '../base/cluster-clock.ts';
+import { labelsOf, type Pod } from '../base/kube-types.ts';
+import { oncePerObject } from '../base/memoize.ts';
+import { rulesSinceOf } from '../evidence/observation.ts';
+import type { Namespace } from '../model/namespace.ts';
+import type { Workload } from '../model/workload.ts';
+import { type KnownExec, listEntrypoints, listKnownExecs } from './known-execs.ts';
+
+export interface Change {
+  /** The policies that are added or replaced, as they will be. Only their denials are returned, unless `rollout` is set. */
+  readonly after?: readonly WorkloadPolicy[];
+  /** The workloads to look at. The default is all. */
+  readonly workloads?: readonly Workload[] | undefined;
+  /** Set if the pods of `workloads` are replaced. `boundTo` is the policy that the new pods name, if it is a new one. */
+  readonly rollout?: { readonly boundTo: string | undefined };
+}
+
+/**
+ * When a policy begins to deny an exec: with the change (`now`), once a temporary exception has ended (`later`), or
+ * before the change (`earlier`). `never` means that the rules forbid the exec, but its container stays in monitor mode.
+ * If the pods of a workload differ, the first value that applies to one of them counts.
+ */
+const BEGINNINGS = ['now', 'later', 'earlier', 'never'] as const;
+
+interface Violation {
+  readonly reason: ViolationReason;
+  /**
+   * Unless this is `certain`, the kernel may allow the exec. The decision then depends on a credential that was
+   * `redacted`, or on something `unrecorded`, such as the shell command or whether the file is from the image.
+   */
+  readonly certainty: 'certain' | 'redacted' | 'unrecorded';
+}
+
+/** A known exec that a policy does not allow after a change. */
+export type Denial = KnownExec &
+  Violation & {
+    readonly workload: Workload;
+    readonly policy: WorkloadPolicy;
+    readonly begins: (typeof BEGINNINGS)[number];
+    /** A container cannot start without its `entrypoint`. A `session` is an exec that came from `kubectl exec`. */
+    readonly role: 'entrypoint' | 'session' | 'application';
+  };
+
+type Labels = ReadonlyMap<string, string>;
+
+/**
+ * Returns the known execs of a namespace that its policies do not allow after a change, grouped by workload. It can
+ * only use what was read. For example, if `namespace` has only policies, only their violations are checked.
+ */
+export function forecast(namespace: Namespace, change: Change): Denial[] {
+  const { after = [], workloads = namespace.workloads } = change;
+  const before = storedPoliciesOf(namespace);
+  const outlook = { namespace, change, before, after: new PolicySet(after, before), nowMs: clusterNowMs() };
+  return workloads.flatMap((workload) => {
+    if (workload.isExempt) return [];
+    const bound = listLabels(workload).flatMap((labels) => before.named(labels) ?? []);
+    const known = [
+      ...listKnownExecs(workload),
+      ...(after.length > 0 ? listEntrypoints(workload, bound) : []),
+    ];
+    return withoutRepeats(known.flatMap((each) => findDenials(outlook, workload, each)));
+  });
+}
+
+/** Returns the forecast for a switch of one of the namespace's policies to protect mode. */
+export function forecastSwitch(
+  namespace: Namespace,
+  policy: WorkloadPolicy,
+  workloads?: readonly Workload[],
+): Denial[] {
+  const after = [{ ...policy, spec: { ...policy.spec, mode: 'protect' as const } }];
+  return forecast(namespace, { after, workloads }).filter(({ begins }) => begins !== 'never');
+}
+
+/** Whether the change causes this denial, at once or when a temporary exception ends. */
+export function isNew({ begins }: Denial): boolean {
+  return begins === 'now' || begins === 'later';
+}
+
+/** Whether the change is certain to deny a program that a violation has shown to be the entrypoint of a container. */
+export function stopsContainer(denial: Denial): boolean {
+  const { source, role, certainty } = denial;
+  return isNew(denial) && source === 'violation' && role === 'entrypoint' && certainty === 'certain';
+}
+
+/** Whether an exec is known from a violation of `policy` itself, or of its trial. */
+export function isOwnViolation(known: KnownExec, policy: WorkloadPolicy): boolean {
+  if (known.source !== 'violation') return false;
+  const { reporter } = known;
+  return (
+    reporter.metadata.name === policy.metadata.name || (isTrial(reporter) && managerOf(policy) !== undefined)
+  );
+}
+
+/** The policies of a namespace, before or after a change. */
+class PolicySet {
+  /** Whether the rules of some policy depend on the time. */
+  readonly hasEnds: boolean;
+  readonly #own: ReadonlyMap<string, WorkloadPolicy>;
+  readonly #base: PolicySet | undefined;
+  readonly #implicit: readonly WorkloadPolicy[];
+  readonly #summary: NamespacePolicies;
+  readonly #selections = new Map<string, readonly AppliedPolicy[]>();
+
+  /** @param base the policies that stay in force, unless `policies` has one of the same name */
+  constructor(policies: readonly WorkloadPolicy[], base?: PolicySet) {
+    this.#own = new Map(policies.map((each) => [each.metadata.name, each]));
+    this.#base = base;
+    const kept = base ? base.#implicit.filter((each) => !this.#own.has(each.metadata.name)) : [];
+    this.#implicit = [...kept, ...policies.filter(isImplicit)];
+    this.#summary = summarizePolicies(this.#implicit);
+    this.hasEnds =
+      base?.hasEnds === true ||
+      policies.some(({ spec }) => spec.allowPodMonitorUntil ?? spec.exceptions?.some(({ until }) => until));
+  }
+
+  named(labels: Labels): WorkloadPolicy | undefined {
+    return this.#own.get(labels.get(POLICY_LABEL) ?? '') ?? this.#base?.named(labels);
+  }
+
+  /** Returns the policies that apply to the container of an exec, in a pod with these labels. */
+  select({ exec }: KnownExec, labels: Labels, atMs: number): readonly AppliedPolicy[] {
+    const subject = subjectOf(exec, atMs);
+    return this.#selections.getOrInsertComputed(
+      JSON.stringify([subject, toLabelKey(labels)]),
+      () => selectPolicies({ ...subject, labels }, this.named(labels), this.#summary).applied,
+    );
+  }
+}
+
+const storedPoliciesOf = oncePerObject(({ policies }: Namespace) => new PolicySet(policies));
+
+interface Outlook {
+  readonly namespace: Namespace;
+  readonly change: Change;
+  readonly before: PolicySet;
+  readonly after: PolicySet;
+  readonly nowMs: number;
+}
+
+/** Returns one denial for each policy that does not allow the exec in some pod of the workload. */
+function findDenials(outlook: Outlook, workload: Workload, known: KnownExec): Denial[] {
+  const { change, before, after, nowMs } = outlook;
+  const byPolicy = new Map<WorkloadPolicy, Denial>();
+  for (const labels of listLabels(workload, known)) {
+    const labelsAfter = change.rollout ? toNextLabels(workload, change.rollout.boundTo) : labels;
+    for (const atMs of after.hasEnds ? [nowMs, AFTER_ALL_ENDS] : [nowMs]) {
+      for (const { policy, rules } of after.select(known, labelsAfter, atMs)) {
+        if (change.rollout === undefined && change.after?.includes(policy) !== true) continue;
+        const violation = findViolation(known, policy, rules);
+        if (violation === undefined) continue;
+        const earlier = before.select(known, labels, atMs);
+        if (isRuledOut(known, policy, earlier)) continue;
+        let begins: Denial['begins'] = atMs === nowMs ? 'now' : 'later';
+        if (rules.mode !== 'protect') begins = 'never';
+        else if (earlier.some((each) => deniesAlready(each, known, policy, violation))) begins = 'earlier';
+        const found = byPolicy.get(policy);
+        if (found && BEGINNINGS.indexOf(found.begins) <= BEGINNINGS.indexOf(begins)) continue;
+        const role = findRole(outlook.namespace, workload, known);
+        byPolicy.set(policy, { ...known, ...violation, workload, policy, begins, role });
+      }
+    }
+  }
+  return [...byPolicy.values()];
+}
+
+/** Decides a known exec under the rules of `policy`, whatever their mode. Returns undefined if they allow it. */
+function findViolation(
+  known: KnownExec,
+  policy: WorkloadPolicy,
+  rules: EffectiveRules,
+): Violation | undefined {
+  const { source, exec } = known;
+  const { executables } = rules;
+  if (source === 'host')
+    return executables?.foreignRoot === 'Allow'
+      ? undefined
+      : { reason: 'ForeignMount', certainty: 'certain' };
+  const decision = decideRecorded(rules, source === 'violation' ? asViolation(exec) : exec);
+  if (decision.outcome !== 'violation') return undefined;
+  const { reason } = decision;
+  // An allow-list does not record whether a file is from the image, so another policy may allow the file.
+  const isStateAssumed =
+    source === 'violation' && exec.fileState === undefined && !isOwnViolation(known, policy);
+  const isOnlyCounted = exec.executablePath === '' && exec.reason === undefined;
+  if (isOnlyCounted || (isStateAssumed && decideRecorded(rules, exec).outcome !== 'violation'))
+    return { reason, certainty: 'unrecorded' };
+  if (!isConditionReason(reason)) return { reason, certainty: 'certain' };
+  if (exec.arguments !== undefined)
+    return { reason, certainty: isHiddenByRedaction(executables, exec) ? 'redacted' : 'certain' };
+  const mayBeListed =
+    listedCommands(executables).length > 0 ||
+    executables?.allowedCommands?.some(({ startedBy }) => startedBy === 'Anyone') === true;
+  return { reason, certainty: mayBeListed ? 'unrecorded' : 'certain' };
+}
+
+/** Whether the policies before the change show that an exec which was only inferred does not occur in this form. */
+function isRuledOut(known: KnownExec, policy: WorkloadPolicy, earlier: readonly AppliedPolicy[]): boolean {
+  const { source, exec } = known;
+  const forbids = (each: AppliedPolicy) => findViolation(known, each.policy, each.rules) !== undefined;
+  const stored = earlier.find((each) => each.policy.metadata.name === policy.metadata.name);
+  // A guessed entrypoint counts only if the change takes its permission away. If the rules did not allow that path
+  // before, the container really starts with another file, or has a violation that shows the entrypoint.
+  if (source === 'entrypoint') return stored === undefined || forbids(stored);
+  // A multi-call program such as busybox may have run as a harmless tool and not as a shell. If it last ran under
+  // rules that forbid that shell, a shell would have caused a violation.
+  if (source !== 'learning' || exec.arguments !== undefined || !isMultiCall(exec.executablePath))
+    return false;
+  const lastSeenMs = Date.parse(exec.lastSeen ?? '');
+  return earlier.some((each) => forbids(each) && lastSeenMs > rulesSinceOf(each.policy));
+}
+
+/** Whether `earlier` denies the exec, and is either the previous version of `policy` or the policy that reported it. */
+function deniesAlready(
+  earlier: AppliedPolicy,
+  known: KnownExec,
+  policy: WorkloadPolicy,
+  { certainty }: Violation,
+): boolean {
+  const { name } = earlier.policy.metadata;
+  const isReporter = known.source === 'violation' && known.reporter.metadata.name === name;
+  if (earlier.mode !== 'protect' || (name !== policy.metadata.name && !isReporter)) return false;
+  const before = findViolation(known, earlier.policy, earlier.rules);
+  return before !== undefined && (before.certainty === 'certain' || certainty !== 'certain');
+}
+
+function toLabelKey(labels: Labels): string {
+  return JSON.stringify([labels.get(POLICY_LABEL), labels.get(MODE_LABEL)]);
+}
+
+const labelsOfSpecs = oncePerObject(({ specs, allSpecs }: Workload): Labels[] => {
+  const all = (specs.length > 0 ? specs : allSpecs).map(labelsOf);
+  return [...new Map(all.map((labels) => [toLabelKey(labels), labels])).values()];
+});
+
+/**
+ * Returns the labels of the workload's template and pods, as far as they select different rules. If no pod spec is
+ * known, the labels are inferred from the violation `known`.
+ */
+function listLabels(workload: Workload, known?: KnownExec): readonly Labels[] {
+  const labels = labelsOfSpecs(workload);
+  if (labels.length > 0 || known?.source !== 'violation') return labels;
+  const inferred = new Map([[MODE_LABEL, known.exec.action]]);
+  if (isImplicit(known.reporter)) return [inferred];
+  return [new Map([...inferred, [POLICY_LABEL, known.reporter.metadata.name]])];
+}
+
+function toNextLabels({ specs: [pod] }: Workload, boundTo: string | undefined): Labels {
+  const labels = new Map(pod && labelsOf(pod));
+  return boundTo === undefined ? labels : labels.set(POLICY_LABEL, boundTo);
+}
+
+function findRole(namespace: Namespace, workload: Workload, known: KnownExec): Denial['role'] {
+  const { source, exec, isAcknowledged } = known;
+  if (source === 'entrypoint') return 'entrypoint';
+  if (source === 'violation' && exec.caller === FIRST_PROGRAM) {
+    // A container of `kubectl debug` never starts again, and is not among the containers below. After an
+    // acknowledgement, a container that has another image now does not count either.
+    const mayRepeat = ({ spec }: Pod): boolean =>
+      [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].some(
+        ({ name, image = '' }) =>
+          name === exec.containerName && (!isAcknowledged || isOfImage(image, exec.image ?? image)),
+      );
+    const isUnread = namespace.pods === undefined || namespace.forbidden.length > 0;
+    const isHidden = isUnread && workload.allSpecs.length === 0;
+    if (workload.isActive ? workload.specs.some(mayRepeat) : isHidden) return 'entrypoint';
+  }
+  const isEnteredOnlyBySessions = !findEntered(workload).has(exec.containerName);
+  return attributeExec(exec, { isEnteredOnlyBySessions }) === 'session' ? 'session' : 'application';
+}
+
+/**
+ * Returns the containers that have an exec probe or hook, or that share their process namespace. In these containers,
+ * an exec that is recorded as coming from outside is not necessarily a `kubectl exec`.
+ */
+export const findEntered = oncePerObject(({ allSpecs }: Workload): ReadonlySet<string> => {
+  const entered = new Set<string>();
+  for (const { spec } of allSpecs) {
+    const sharesProcesses = spec?.shareProcessNamespace === true || spec?.hostPID === true;
+    for (const [container, programs] of hookCommands(spec))
+      if (sharesProcesses || programs.length > 0) entered.add(container);
+  }
+  return entered;
+});
+
+/**
+ * Leaves out the second path of a file in the pod spec, and the violations that further policies have recorded for the
+ * same exec. The violation of the denying policy is kept, or else one that has the arguments.
+ */
+function withoutRepeats(denials: readonly Denial[]): Denial[] {
+  const rank = (each: Denial): number => {
+    if (each.source !== 'violation') return each.source === 'spec' || each.source === 'host' ? 0 : 4;
+    if (isOwnViolation(each, each.policy)) return 1;
+    return each.exec.arguments === undefined ? 3 : 2;
+  };
+  const kept = new Map<string, Denial[]>();
+  return denials
+    .toSorted((one, other) => rank(one) - rank(other))
+    .filter((denial) => {
+      const { policy, source, exec } = denial;
+      const path = source === 'spec' ? (denial.twin ?? exec.executablePath) : exec.executablePath;
+      const key = JSON.stringify([
+        policy.metadata.name,
+        source,
+        exec.containerName,
+        path,
+        exec.caller,
+        exec.origin,
+      ]);
+      const alike = kept.getOrInsert(key, []);
+      if (alike.some((each) => isRepeat(denial, each))) return false;
+      alike.push(denial);
+      return true;
+    });
+}
+
+function isRepeat(one: Denial, other: Denial): boolean {
+  if (one.source !== 'violation' || other.source !== 'violation') return one.source === 'spec';
+  const [given, known] = [one.exec.arguments, other.exec.arguments];
+  return one.reporter !== other.reporter && (!given || !known || isDeepStrictEqual(given, known));
+}

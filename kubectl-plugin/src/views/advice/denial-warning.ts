@@ -1,0 +1,69 @@
+// Formats the warning about the execs that a change begins to deny. All commands and the browser page print this one.
+import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
+import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
+import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
+import { indentLine, type Line } from '../../base/line.ts';
+import type { Warning } from '../../base/terminal.ts';
+import { type Denial, isNew } from '../../forecast/forecast.ts';
+import { describeFile, describeSource } from '../../forecast/denial-causes.ts';
+import { toShellCommandLine } from './shell-suggestions.ts';
+
+const HEADINGS = {
+  entrypoint: 'the next pod cannot start, because protect mode will deny the entrypoint of a container:',
+  certain:
+    'protect mode will deny the following programs and shell commands. If an application needs one that was reported, "violations" shows how to allow it.',
+  uncertain:
+    'it is not known whether protect mode will deny the following programs and shell commands, because they were not recorded in full:',
+} as const;
+
+/**
+ * Returns the warnings that list the denials which a change causes, if there are any. The caller must escape
+ * unprintable characters before printing.
+ */
+export function warnOfDenials(denials: readonly Denial[]): Warning[] {
+  const byHeading = Object.groupBy(denials.filter(isNew), ({ role, certainty }) => {
+    if (certainty !== 'certain') return 'uncertain';
+    return role === 'entrypoint' ? 'entrypoint' : 'certain';
+  });
+  return (['entrypoint', 'certain', 'uncertain'] as const).flatMap((kind) => {
+    const some = byHeading[kind];
+    return some === undefined ? [] : { warning: HEADINGS[kind], details: listByPlace(some).map(indentLine) };
+  });
+}
+
+/** Lists the denials below the containers in which they occur. Containers with an equal denial share a heading. */
+function listByPlace(denials: readonly Denial[]): Line[] {
+  const entries = new Map<string, { readonly line: Line; readonly places: Set<string> }>();
+  const byPlace = Map.groupBy(
+    denials,
+    (each) => `${each.workload.title} (container ${each.exec.containerName})`,
+  );
+  for (const [place, own] of byPlace)
+    for (const line of describeDenials(own))
+      entries.getOrInsert(JSON.stringify(line), { line, places: new Set() }).places.add(place);
+  const byPlaces = Map.groupBy(entries.values(), ({ places }) => [...places].sort().join(', '));
+  return [...byPlaces].flatMap(([places, some]) => [
+    `In ${places}:`,
+    ...some.map(({ line }) => indentLine(line)),
+  ]);
+}
+
+/** Returns a line for each file that is denied in one container, and for each recorded shell command. */
+function describeDenials(denials: readonly Denial[]): Line[] {
+  const hasCommand = ({ exec }: Denial): boolean =>
+    exec.arguments !== undefined && hasShellName(exec.executablePath, 'restricted');
+  const files = denials.filter((each) => !hasCommand(each) || each.reason !== 'Caller');
+  const lines: Line[] = [];
+  for (const [, ofFile] of Map.groupBy(files, ({ exec }) => pathKey(exec))) {
+    const first = ofFile.find(({ source }) => source === 'violation') ?? ofFile[0];
+    if (first === undefined) continue;
+    const parts = [describeFile(first), describeSource(first, ofFile)];
+    if (ofFile.every(({ role }) => role === 'session')) parts.push('only through kubectl exec');
+    if (ofFile.every(({ begins }) => begins === 'later'))
+      parts.push('allowed until a temporary exception ends');
+    lines.push(parts.join(', '));
+  }
+  for (const { exec } of denials.filter(hasCommand))
+    lines.push(toShellCommandLine(`${shellCommandOf(exec) ?? ''}${exec.argumentsTruncated ? '…' : ''}`));
+  return lines;
+}

@@ -1,0 +1,76 @@
+// The warning about denials, for the sources and the changes that the drawn clusters of agreement.test.ts do not pin down.
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { describe, expect, it } from 'vitest';
+import { runAction } from '../../../kubectl-plugin/src/ui/server/run-action.ts';
+import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
+
+const WILL_DENY = 'protect mode will deny the following';
+const CANNOT_START = 'the next pod cannot start';
+
+it.each(['protect namespace shop --mode protect', 'policy protect only-images'])(
+  '"%s" names a program on a volume that only learning has seen, until it is allowed',
+  async (line) => {
+    const cluster = await startCluster({ learning: true });
+    const web = await cluster.deploy('web');
+    web.exec('/data/tool', { fileState: 'Volume' });
+    await cluster.untilQuiet();
+    await cluster.run('protect namespace shop');
+    expect(await cluster.run(`${line} --dry-run`)).toContain(
+      '  In Deployment shop/web (container app):\n    /data/tool, as learning has seen\n',
+    );
+    await cluster.run('policy allow only-images app /data/tool --workload deploy/web --wait');
+    expect(await cluster.run(line)).not.toContain(WILL_DENY);
+  },
+);
+
+describe('the removal of a path from an allow-list in protect mode', () => {
+  async function warnOfRemoval(cluster: MemoryCluster, name: string, executable: string): Promise<string[]> {
+    const target = { client: cluster.api.client, signal: new AbortController().signal };
+    const entry = { namespace: 'shop', name, container: 'app', list: 'allowed', executable } as const;
+    const page = await cluster.finish(
+      runAction(target, { kind: 'removeEntry', ...entry }, { kind: 'preview' }),
+    );
+    return [
+      page.warnings.flat().join('\n'),
+      await cluster.run(`policy deny ${name} app ${executable} --dry-run`),
+    ];
+  }
+
+  it('warns of an entrypoint that learning has seen, and of no other program', async () => {
+    const cluster = await startCluster({ learning: true });
+    const web = await cluster.deploy('web');
+    web.exec('/usr/bin/curl');
+    await cluster.untilQuiet();
+    await cluster.run('promote deploy-web --mode protect');
+    await cluster.run('bind deploy/web deploy-web --yes --wait');
+    for (const text of await warnOfRemoval(cluster, 'deploy-web', '/app/server'))
+      expect(text).toMatch(/the next pod cannot start.*\n +In Deployment shop\/web .*\n +\/app\/server/);
+    for (const text of await warnOfRemoval(cluster, 'deploy-web', '/usr/bin/curl'))
+      expect(text).not.toContain(CANNOT_START);
+
+    await cluster.run('policy deny deploy-web app /app/server --wait');
+    await web.rollOut();
+    expect(web.pods.every(({ isRunning }) => isRunning)).toBe(false);
+  });
+
+  it("warns of the pod spec's command, unless the policy is in monitor mode or a pattern allows it", async () => {
+    const cluster = await startCluster();
+    const executables = { allowed: ['/opt/start', '/usr/bin/curl'] };
+    const spec = { mode: 'protect', rulesByContainer: { app: { executables } } };
+    await cluster.apply({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: 'db' }, spec });
+    await cluster.deploy('db', {
+      policy: 'db',
+      containers: [{ name: 'app', image: 'db:1', command: ['/opt/start'] }],
+    });
+    for (const text of await warnOfRemoval(cluster, 'db', '/opt/start')) expect(text).toContain(CANNOT_START);
+    for (const line of [
+      'policy monitor db',
+      'policy set db app allowedPatterns+=/opt/**',
+      'policy protect db',
+    ]) {
+      await cluster.run(line);
+      for (const text of await warnOfRemoval(cluster, 'db', '/opt/start'))
+        expect(text).not.toContain(CANNOT_START);
+    }
+  });
+});
