@@ -225,6 +225,7 @@ function plainPod({
   policy: _policy,
   isBound: _isBound,
   enforcementProblem: _problem,
+  gateRefusal: _refusal,
   mode,
   policies,
   ...pod

@@ -126,7 +126,8 @@ function findUnreadyAgents(facts: ClusterFacts, unreachable: readonly string[]):
     );
 }
 
-function findCause(agent: Pod, facts: ClusterFacts, isNodeServed: boolean): Cause {
+/** Says why an agent is not ready. */
+export function findCause(agent: Pod, facts: ClusterFacts, isNodeServed: boolean): Cause {
   const samples = itemsOf(parseMetrics(facts.agentMetrics.get(objectKey(agent))));
   return (
     missingDriverCause(facts, agent) ??
@@ -265,7 +266,7 @@ function valueOf(samples: readonly Sample[], name: string): number | undefined {
   return samples.find((sample) => sample.name === name)?.value;
 }
 
-function execIn({ metadata }: Pod): Command {
+export function execIn({ metadata }: Pod): Command {
   return kubectl`exec -n ${metadata.namespace ?? ''} ${metadata.name} -- agent`;
 }
 

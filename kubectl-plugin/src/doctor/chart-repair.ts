@@ -14,6 +14,11 @@ import { type Cause, type ClusterFacts, itemsOf } from './facts.ts';
 const RELEASE_NAME = 'meta.helm.sh/release-name';
 const RELEASE_NAMESPACE = 'meta.helm.sh/release-namespace';
 
+interface Release {
+  readonly name: string;
+  readonly namespace: string;
+}
+
 /** Chart values to set, as a Helm option and its argument. */
 interface ChartValues {
   readonly option: '--set' | '--set-string' | '--set-json' | '-f';
@@ -22,7 +27,7 @@ interface ChartValues {
 
 /**
  * Adds repair instructions to the description of a problem that applying the Helm chart again would fix. The repair is
- * normally a `helm upgrade` command. If {@link findUpgradeCommand} finds no such command, the message tells the user to
+ * normally a `helm upgrade` command. If {@link findRelease} finds no release, the message tells the user to
  * apply the chart with the tool that installed it, and the suggested command helps to identify that tool.
  * @param problem one or more whole sentences
  */
@@ -31,8 +36,9 @@ export function withChartRepair(
   problem: Prose,
   values?: ChartValues,
 ): Cause & { repair: Command } {
-  const upgrade = findUpgradeCommand(facts);
-  if (upgrade !== undefined) {
+  const release = findRelease(facts);
+  if (release !== undefined) {
+    const upgrade = helm`upgrade --install ${release.name} charts/runtime-enforcer -n ${release.namespace} --create-namespace`;
     const options = values ? ['--reset-then-reuse-values', values.option, values.text] : [];
     return { message: prose`${problem} To repair this:`, repair: upgrade.with(...options) };
   }
@@ -46,22 +52,21 @@ export function withChartRepair(
 }
 
 /**
- * Returns the `helm upgrade` command for the installed Helm release. The result is undefined if the release is unknown,
+ * Returns the installed Helm release. The result is undefined if the release is unknown,
  * belongs to a parent chart, or is controlled by another tool, such as Flux.
  * The release is read from the chart's webhook configurations and admission policies, which must all agree. Other
  * objects are not reliable: CRDs remain after their release is uninstalled, and a tenant can forge namespaced objects.
  */
-function findUpgradeCommand({ webhooks, admissionPolicies }: ClusterFacts): Command | undefined {
+export function findRelease({ webhooks, admissionPolicies }: ClusterFacts): Release | undefined {
   const objects = [...itemsOf<Stored>(webhooks), ...itemsOf<Stored>(admissionPolicies)];
-  const commands = objects.map(toUpgradeCommand);
-  return commands.every((each) => isDeepStrictEqual(each, commands[0])) ? commands[0] : undefined;
+  const releases = objects.map(toRelease);
+  return releases.every((each) => isDeepStrictEqual(each, releases[0])) ? releases[0] : undefined;
 }
 
-function toUpgradeCommand(object: Stored): Command | undefined {
+function toRelease(object: Stored): Release | undefined {
   const annotations = textsOf(object.metadata.annotations);
-  const release = annotations.get(RELEASE_NAME);
+  const name = annotations.get(RELEASE_NAME);
   const namespace = annotations.get(RELEASE_NAMESPACE);
   const isOwn = annotations.has(ROOT_CHART_ANNOTATION) && findTool(object) === 'Helm';
-  if (!isOwn || release === undefined || namespace === undefined) return undefined;
-  return helm`upgrade --install ${release} charts/runtime-enforcer -n ${namespace} --create-namespace`;
+  return isOwn && name !== undefined && namespace !== undefined ? { name, namespace } : undefined;
 }

@@ -3,6 +3,7 @@ import { helm, kubectl, plugin } from '../base/command.ts';
 import { checkAgentMetrics, checkAgents } from './agent-checks.ts';
 import { checkExcludedNodes } from './excluded-nodes.ts';
 import { type ClusterFacts, describeUnreadable, type Finding, type Severity } from './facts.ts';
+import { checkStuckUpgrade } from './handover.ts';
 import { checkImages, PUSH_COMMAND, PUSHED_VALUES } from './image-checks.ts';
 import {
   checkAdmission,
@@ -19,6 +20,7 @@ import { checkRunningPrograms } from './running-programs.ts';
 import { checkStartupTaints } from './startup-checks.ts';
 import { checkTerminatingPods } from './terminating-pods.ts';
 import { checkUncheckedContainers } from './unchecked-containers.ts';
+import { checkPassedDaemonSets, withWaitingPods } from './waiting-pods.ts';
 
 const INSTALLATION_CHECKS = [
   checkCustomResources,
@@ -27,7 +29,8 @@ const INSTALLATION_CHECKS = [
   checkAdmission,
   checkWebhookCall,
   checkCertificates,
-  checkAgents,
+  (facts: ClusterFacts) => withWaitingPods(checkAgents(facts), facts),
+  checkStuckUpgrade,
   checkTerminatingPods,
   checkAgentMetrics,
   checkStartupTaints,
@@ -78,6 +81,7 @@ export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly F
   const others = [
     checkRunningPrograms,
     checkRebootCoverage,
+    checkPassedDaemonSets,
     checkResources,
     checkUncheckedContainers,
   ].flatMap((check) => check(facts));

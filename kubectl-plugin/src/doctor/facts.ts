@@ -47,6 +47,8 @@ export interface ClusterFacts {
   readonly csiNodes: Known<readonly KubeObject[]>;
   /** The Events of DaemonSets that could not create a pod. */
   readonly creationFailures: Known<readonly Event[]>;
+  /** The Events about containers that the gate has let start. The list is empty if they could not be read. */
+  readonly uncheckedStarts?: readonly Event[];
   /** The namespaces with the Pod Security level `privileged`. */
   readonly privilegedNamespaces: Known<readonly KubeObject[]>;
   /** The error that the API server returned if it could not call the webhook of a ready controller. */

@@ -7,6 +7,7 @@ import {
   POLICY_LABEL,
 } from '@runtime-enforcer/api/resources/api-names';
 import { CLUSTER_WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { STARTED_UNCHECKED_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
@@ -35,6 +36,7 @@ import {
   findContainerEvents,
   parsePolicies,
   toAgentFacts,
+  withGateRefusals,
 } from '../model/protection-facts.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { reportError } from '../base/error-text.ts';
@@ -92,7 +94,7 @@ export async function gatherFacts({ client, reader }: Connection): Promise<Clust
       list(SECRETS, PRODUCT_SELECTOR),
     ]);
   const agents = mapKnown(components, ({ agent }) => agent);
-  const [clusterPolicies, policyObjects, proposals, workloads, containerEvents] = await Promise.all([
+  const [clusterPolicies, policyObjects, proposals, workloads, agentEvents] = await Promise.all([
     known(listObjects(reader, CLUSTER_WORKLOAD_POLICIES, undefined).catch(ignoreMissingKind)),
     known(listObjects(reader, POLICIES, undefined).catch(ignoreMissingKind)),
     known(listObjects(reader, PROPOSALS, undefined).catch(ignoreMissingKind)),
@@ -103,7 +105,7 @@ export async function gatherFacts({ client, reader }: Connection): Promise<Clust
   const [pendingPods, csiNodes, creationFailures, privilegedNamespaces, webhookFailure] = await Promise.all([
     known(listPendingPods(reader)),
     list(CSI_NODES),
-    known(listCreationFailures(reader)),
+    known(listEvents(reader, 'involvedObject.kind=DaemonSet,reason=FailedCreate')),
     list(NAMESPACES, PRIVILEGED_LABEL),
     known(tryWebhook(client, itemsOf(controllers))),
   ]);
@@ -120,6 +122,11 @@ export async function gatherFacts({ client, reader }: Connection): Promise<Clust
   const unlabelledPods = await known(listUnlabelledPods(reader, [...policies.values()]));
   const podOwners = await known(readPodOwners(reader, [...itemsOf(podObjects), ...itemsOf(unlabelledPods)]));
   const owners = podOwners.ok ? podOwners.value : undefined;
+  const containerEvents = await withGateRefusals(reader, undefined, {
+    pods: itemsOf(podObjects),
+    agentNodes,
+    containerEvents: agentEvents,
+  });
   const judged = mapKnown(podObjects, (pods) =>
     podProtections({ pods, owners, policies, agentNodes, productNamespaces, containerEvents }),
   );
@@ -141,6 +148,7 @@ export async function gatherFacts({ client, reader }: Connection): Promise<Clust
     nodes,
     csiNodes,
     creationFailures,
+    uncheckedStarts: itemsOf(await known(listEvents(reader, `reason=${STARTED_UNCHECKED_EVENT}`))),
     privilegedNamespaces,
     webhookFailure,
     agentMetrics,
@@ -215,8 +223,8 @@ async function listPendingPods(client: ApiClient): Promise<readonly Pod[]> {
   return pods.filter(({ status }) => status?.phase === 'Pending');
 }
 
-async function listCreationFailures(client: ApiClient): Promise<readonly Event[]> {
-  const query = { fieldSelector: 'involvedObject.kind=DaemonSet,reason=FailedCreate' };
+async function listEvents(client: ApiClient, fieldSelector: string): Promise<readonly Event[]> {
+  const query = { fieldSelector };
   return (await listAllPages(client, { path: collectionPath(EVENTS), query })).objects as readonly Event[];
 }
 

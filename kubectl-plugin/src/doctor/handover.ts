@@ -2,12 +2,14 @@
 // on standby until the new agent works, so a ready pod does not show that the node is served.
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { prose, type Prose } from '../base/prose.ts';
-import { kubectl } from '../base/command.ts';
+import { helm, kubectl } from '../base/command.ts';
 import { isFinished, type Pod } from '../base/kube-types.ts';
 import { isTerminating, nodeOf } from '../cluster/components.ts';
+import { findRelease } from './chart-repair.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, nameNodes, targetOf } from './facts.ts';
-import { isLeaving, servedNodes, standingsOf } from './progress.ts';
-import { describePodState, logsOf } from './stalled-pods.ts';
+import { findPullFailures } from './image-checks.ts';
+import { isInRollout, isLeaving, servedNodes, standingsOf } from './progress.ts';
+import { describePodState, intendedNodeOf, logsOf } from './stalled-pods.ts';
 
 /** Describes a new agent that failed after it took its node, and to which the previous agent now refuses the node. */
 export function describeBarredAgent(agent: Pod): Cause {
@@ -65,4 +67,36 @@ export function checkStandby(facts: ClusterFacts, reported: ReadonlySet<string>)
   const message =
     'An upgrade is in progress. The previous agent is on standby, and the new agent is not ready yet. Run doctor again in a few minutes.';
   return [...findings, { check: 'agents', severity: 'note', subject: nameNodes([...changing]), message }];
+}
+
+/** Returns the nodes that the previous agent still serves, because the pod of their new agent has failed. */
+export function findStuckNodes(facts: ClusterFacts): ReadonlySet<string> {
+  const createdMs = ({ metadata }: Pod): number => Date.parse(String(metadata.creationTimestamp));
+  const standings = [...standingsOf(facts)].filter(([agent]) => !isTerminating(agent));
+  const serving = new Map(
+    standings.filter(([, standing]) => standing === 'serving').map(([agent]) => [nodeOf(agent), agent]),
+  );
+  const stuck = new Set<string>();
+  for (const [agent, standing] of standings) {
+    const node = intendedNodeOf(agent);
+    const previous = serving.get(node);
+    const isSuccessor = previous !== undefined && createdMs(agent) > createdMs(previous);
+    if (!isSuccessor || isLeaving(node, facts)) continue;
+    const hasFailed = findPullFailures(agent).length > 0 || !isInRollout(agent, facts);
+    if (standing === 'barred' || (standing === 'unready' && hasFailed)) stuck.add(node);
+  }
+  return stuck;
+}
+
+/** Warns of a reboot during an upgrade that cannot finish. Other checks report why the new agent fails. */
+export function checkStuckUpgrade(facts: ClusterFacts): readonly Finding[] {
+  const nodes = [...findStuckNodes(facts)];
+  if (nodes.length === 0) return [];
+  const release = findRelease(facts);
+  const message =
+    'An upgrade is stuck, and only the previous agent works. A reboot would remove that agent, because Kubernetes deletes its pod as soon as the pod is unready. ' +
+    'Protected containers would then wait for a few minutes, and run unchecked afterwards. Unless you can correct the upgrade now, roll it back' +
+    (release === undefined ? ' with the tool that installed the chart.' : ':');
+  const repair = release && helm`rollback ${release.name} -n ${release.namespace}`;
+  return [{ check: 'upgrade', severity: 'warning', subject: nameNodes(nodes), message, repair }];
 }

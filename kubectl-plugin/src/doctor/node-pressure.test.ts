@@ -68,6 +68,7 @@ describe('a full disk', () => {
   it('is named if it only keeps an upgrade from starting', async () => {
     expect(await examine([agent('old', RUNNING, '2026-04-01T00:00:00Z'), ...REJECTED])).toMatchObject([
       { severity: 'error', message: containing('The previous agent still serves the node.') },
+      { severity: 'warning', message: containing('A reboot would remove that agent') },
     ]);
   });
 

@@ -32,7 +32,7 @@ it.each([
   ['unproven', /^It is not proven yet/, undefined],
   ['switched-off', /run unchecked.*installOnHost is false/, 'kubectl runtime-enforcer doctor -o wide'],
   ['old-runtime', /run unchecked.*Upgrade the runtime/, 'kubectl get nodes -o wide'],
-  ['not-installed', /run unchecked.*read-only/, 'kubectl logs agent-n2 -n runtime-enforcer -c gate'],
+  ['not-installed', /run unchecked.*read-only.*noexec/, 'kubectl logs agent-n2 -n runtime-enforcer -c gate'],
 ])('has one note for all nodes that report %s', async (coverage, message, repair) => {
   expect(await findings(clusterWith('covered', coverage, coverage))).toEqual([
     {

@@ -8,6 +8,7 @@ import type { Pod } from '../base/kube-types.ts';
 import { nodeOf } from '../cluster/components.ts';
 import { parseMetrics } from './agent-checks.ts';
 import { type ClusterFacts, type Finding, itemsOf, nameNodes, targetOf } from './facts.ts';
+import { findStuckNodes } from './handover.ts';
 import { standingsOf } from './progress.ts';
 
 const NOT_COVERED = 'After a reboot, protected containers can start before the agent, and run unchecked.';
@@ -18,14 +19,18 @@ const NOTES: Readonly<Record<Exclude<RebootCoverage, 'covered'>, string>> = {
     'That is normal until the runtime restarts. If this note stays after a reboot, check that the runtime loads its NRI plugins from that directory.',
   'switched-off': `${NOT_COVERED} The gate, which would make them wait, is not installed on the host, because the chart's value agent.gate.installOnHost is false. To see the alternative:`,
   'old-runtime': `${NOT_COVERED} The gate, which would make them wait, is not installed on the host, because a faulty plugin can keep this version of the container runtime from starting. Upgrade the runtime. To see the versions:`,
-  'not-installed': `${NOT_COVERED} The gate, which would make them wait, is not installed on the host, for example because /opt is read-only. To see why:`,
+  'not-installed': `${NOT_COVERED} The gate, which would make them wait, is not installed on the host, for example because /opt is read-only or mounted with noexec. To see why:`,
 };
 
-/** Groups the agents that serve their nodes by what they report. An agent whose metrics do not say is left out. */
+/**
+ * Groups the agents that serve their nodes by what they report. An agent is left out if its metrics do not say, or if
+ * it would not return from a reboot because an upgrade is stuck.
+ */
 export function findRebootCoverage(facts: ClusterFacts): ReadonlyMap<RebootCoverage, readonly Pod[]> {
   const agents = new Map<RebootCoverage, Pod[]>();
+  const stuck = findStuckNodes(facts);
   for (const [agent, standing] of standingsOf(facts)) {
-    if (standing !== 'serving') continue;
+    if (standing !== 'serving' || stuck.has(nodeOf(agent))) continue;
     const samples = itemsOf(parseMetrics(facts.agentMetrics.get(objectKey(agent))));
     const coverage = samples.find(({ name }) => name === 'gate_reboot_info')?.labels.get('coverage');
     if (!isCoverage(coverage)) continue;

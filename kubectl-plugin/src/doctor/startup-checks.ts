@@ -11,6 +11,7 @@ import { labelsOf, type Node, type Pod, textsOf } from '../base/kube-types.ts';
 import { nodeOf } from '../cluster/components.ts';
 import { counted } from '../output/named.ts';
 import { aboutNode, type ClusterFacts, controllerFlag, type Finding, itemsOf, nameNodes } from './facts.ts';
+import { findStuckNodes } from './handover.ts';
 import { coverageLines, findRebootCoverage } from './reboot-coverage.ts';
 import { toInspectCommand } from './stalled-pods.ts';
 import { isLeaving, isNew, servedNodes } from './progress.ts';
@@ -62,7 +63,7 @@ interface EarlyStarts {
 function findEarlyStarts(facts: ClusterFacts): EarlyStarts | undefined {
   const pods = itemsOf(facts.boundPods);
   if (pods.length === 0 || itemsOf(facts.controllers).length === 0 || !facts.nodes.ok) return undefined;
-  const exempt = ['kube-system', ...(controllerFlag(facts, 'exempt-namespaces')?.split(',') ?? [])];
+  const exempt = exemptNamespacesOf(facts);
   const early = pods.filter((pod) => !requiresAgent(pod));
   const others = early.filter((pod) => !isEssential(pod, exempt));
   const withoutValidator = facts.nodes.value.filter(({ status }) => {
@@ -77,13 +78,19 @@ function findEarlyStarts(facts: ClusterFacts): EarlyStarts | undefined {
   };
 }
 
+/** Returns the namespaces whose pods never wait for the agent. */
+export function exemptNamespacesOf(facts: ClusterFacts): readonly string[] {
+  return ['kube-system', ...(controllerFlag(facts, 'exempt-namespaces')?.split(',') ?? [])];
+}
+
 /** Returns the short form of {@link startupLines} for the usual output, without what a note already says. */
 export function rebootLines(facts: ClusterFacts): readonly Prose[] {
   const coverage = findRebootCoverage(facts);
   const covered = coverage.get('covered')?.map(nodeOf);
   if (covered !== undefined)
     return [`After a reboot of ${nameNodes(covered)}, protected containers wait for the agent.`];
-  if (coverage.size > 0 || findEarlyStarts(facts)?.isRequired !== false) return [];
+  if (coverage.size > 0 || !hasNodeWithoutGate(facts) || findEarlyStarts(facts)?.isRequired !== false)
+    return [];
   return [
     'After a node reboots, its pods can start before the agent, and run unchecked.',
     prose`To see how to prevent that: ${plugin`doctor -o wide`}`,
@@ -98,10 +105,16 @@ export function startupLines(facts: ClusterFacts): readonly string[] {
   return [...coverageLines(facts), ...adviseOnEarlyStarts(facts)];
 }
 
-/** Returns the names of the nodes whose container runtime has the gate's file, and may start it after a reboot. */
-function findNodesWithGate(facts: ClusterFacts): ReadonlySet<string> {
+/**
+ * Returns whether the container runtime of some node lacks the gate's file, which it would start after a reboot. Only a
+ * working agent reports that file, so a node without one does not count. Nor does a node whose upgrade is stuck.
+ */
+function hasNodeWithoutGate(facts: ClusterFacts): boolean {
   const coverage = findRebootCoverage(facts);
-  return new Set([...(coverage.get('covered') ?? []), ...(coverage.get('unproven') ?? [])].map(nodeOf));
+  const withGate = new Set(
+    [...(coverage.get('covered') ?? []), ...(coverage.get('unproven') ?? [])].map(nodeOf),
+  );
+  return servedNodes(facts)?.isSubsetOf(withGate.union(findStuckNodes(facts))) !== true;
 }
 
 function adviseOnEarlyStarts(facts: ClusterFacts): readonly string[] {
@@ -124,9 +137,7 @@ function adviseOnEarlyStarts(facts: ClusterFacts): readonly string[] {
     taint === undefined
       ? `${unchecked}. To prevent that, set the chart's value startupTaint.enabled, and give new nodes the startup taint`
       : `Pods wait for the agent if the node joins with the taint ${taint}, unless they tolerate that taint`;
-  const withGate = findNodesWithGate(facts);
-  if (itemsOf(facts.nodes).every(({ metadata }) => withGate.has(metadata.name)))
-    return [`New nodes: ${joining}.`];
+  if (!hasNodeWithoutGate(facts)) return [`New nodes: ${joining}.`];
   const versions = Object.entries(VALIDATOR_SINCE).map(([name, since]) => `${name} ${since.join('.')}`);
   const step =
     withoutValidator.length > 0

@@ -68,6 +68,11 @@ it('names the containers that started after the agent of their node failed', () 
   expect(check(undefined, { boundPods })).toMatchObject([
     { subject: 'container shop/web/new on node node-1' },
   ]);
+  const severityIn = (mode: string) => {
+    const pods = known({ namespace: 'shop', podName: 'web', mode, enforcement: { state: 'enforced' } });
+    return check(undefined, { boundPods, pods }).map(({ severity }) => severity);
+  };
+  expect([severityIn('protect'), severityIn('monitor')]).toEqual([['error'], ['warning']]);
   expect(check([], { boundPods })).toEqual([]);
   expect(check(undefined, { boundPods, agents: known(agent('True')) })).toEqual([]);
 });

@@ -48,11 +48,17 @@ export function checkUncheckedContainers(facts: ClusterFacts): readonly Finding[
   const unseen = findStartedWithoutAgent(facts);
   const [first] = unseen;
   if (first === undefined) return findings;
+  const protectedPods = new Set(
+    itemsOf(facts.pods)
+      .filter(({ mode }) => mode === 'protect' || mode === 'mixed')
+      .map(({ namespace, podName }) => `${namespace}/${podName}`),
+  );
+  const severity = unseen.some(({ pod }) => protectedPods.has(pod)) ? 'error' : 'warning';
   const message =
-    `The node's agent was not running at the start of ${nameContainers(unseen)}. ` +
-    'Until the agent is back, any program may be able to start in the affected containers. To see why the agent is not running:';
+    `The node's agent was not running at the start of ${nameContainers(unseen)}, so no policy is enforced there until the agent is back. ` +
+    'To see why the agent is not running:';
   const repair = kubectl`describe pod ${targetOf(first.agent)}`;
-  return [...findings, { check: CHECK, severity: 'warning', subject: subjectOf(unseen), message, repair }];
+  return [...findings, { check: CHECK, severity, subject: subjectOf(unseen), message, repair }];
 }
 
 function reportedBy(agent: Pod, facts: ClusterFacts): readonly Unchecked[] {

@@ -15,7 +15,14 @@ import {
 import { readPodOwners } from '../cluster/pod-owners.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { Namespace } from './namespace.ts';
-import { errorsOf, findAgents, findContainerEvents, findInstallation, orError } from './protection-facts.ts';
+import {
+  errorsOf,
+  findAgents,
+  findContainerEvents,
+  findInstallation,
+  orError,
+  withGateRefusals,
+} from './protection-facts.ts';
 import { hasUnlistedOwner, toWorkloadObject, workloadSelector } from './workload-pods.ts';
 import type { AgentFacts } from './pod-protection.ts';
 
@@ -97,7 +104,7 @@ export async function readNamespaces(
     return ((await list(resource, need)) ?? []).map((object) => ({ object, parsed: parse(object) }));
   }
   // The pods are requested before the agents, so that a ClusterReader can take the agents' pods from a list of all pods.
-  const [policies, proposals, pods, objects, agents, events] = await Promise.all([
+  const [policies, proposals, pods, objects, agents, agentEvents] = await Promise.all([
     listParsed(POLICIES, needs.policies, parsePolicy),
     listParsed(PROPOSALS, needs.proposals, parseProposal),
     list(PODS, needs.pods),
@@ -110,6 +117,11 @@ export async function readNamespaces(
     needs.agents && (needs.agents === 'serving' ? findAgents(client) : findInstallation(client)),
     needs.events && findContainerEvents(client, scope),
   ]);
+  const events = await withGateRefusals(client, scope, {
+    pods: pods ?? [],
+    agentNodes: agents?.agentNodes,
+    containerEvents: agentEvents,
+  });
   const owners = await readPodOwners(client, (needs.objects ? pods?.filter(hasUnlistedOwner) : pods) ?? []);
 
   const forbidden = [PODS, ...WORKLOADS, PROPOSALS, POLICIES]

@@ -15,6 +15,7 @@ import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/pol
 import {
   type ContainerEvent,
   eventsOfPod,
+  findGateRefusals,
   findPodProblem,
   imagesOf,
   isUnchecked,
@@ -76,7 +77,7 @@ export interface AgentFacts {
   readonly productNamespaces?: ReadonlySet<string> | undefined;
 }
 
-interface ProtectionFacts extends AgentFacts {
+export interface ProtectionFacts extends AgentFacts {
   readonly pods: readonly Pod[];
   readonly owners?: PodOwners | undefined;
   /** The policies, keyed by `namespace/name`. */
@@ -108,6 +109,8 @@ export function assessPods(facts: ProtectionFacts): readonly PodAndState[] {
     const named =
       labelled === undefined ? undefined : policies.get(toPolicyKey({ namespace, name: labelled }));
     const containers = toPodContainers(pod);
+    const events = containerEvents && eventsOfPod(pod.metadata, nodeName, containerEvents);
+    const [gateRefusal] = isFinished(pod) ? [] : findGateRefusals(containers, events).values();
     const hasReadyAgent = agentNodes?.has(nodeName);
     const isAgentDown = hasReadyAgent === false && facts.installedNodes?.has(nodeName);
     const workload = findWorkloadOf(pod, facts.owners);
@@ -121,10 +124,8 @@ export function assessPods(facts: ProtectionFacts): readonly PodAndState[] {
         node: nodeName === '' ? undefined : { name: nodeName, hasReadyAgent, isAgentDown },
         selectedExclusion: findSelectedExclusion(pod),
         former: former.get(namespace),
-        problem: findPodProblem(
-          containers,
-          containerEvents && eventsOfPod(pod.metadata, nodeName, containerEvents),
-        ),
+        problem: findPodProblem(containers, events),
+        gateRefusal,
         outage,
         nowMs,
       },

@@ -1,12 +1,13 @@
 import { toError } from '@runtime-enforcer/api/base/errors';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
+import { AGENT_COMPONENT, FAILED_CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import { POLICY_LABEL, CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   type ContainerEvent,
   toContainerEvents,
+  toPodContainers,
 } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -14,7 +15,12 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Event, Pod } from '../base/kube-types.ts';
-import { type AgentFacts, countPodsByPolicy, podProtections } from './pod-protection.ts';
+import {
+  type AgentFacts,
+  countPodsByPolicy,
+  podProtections,
+  type ProtectionFacts,
+} from './pod-protection.ts';
 import type { AgentMetrics } from '../cluster/agent-metrics.ts';
 import { agentStandings, fetchStandbyMetrics } from '../cluster/agent-standings.ts';
 import { type Components, findComponents, isReady, isTerminating, nodeOf } from '../cluster/components.ts';
@@ -100,10 +106,29 @@ export async function findContainerEvents(
   client: Connection['client'],
   namespace: string | undefined,
 ): Promise<readonly ContainerEvent[] | undefined> {
-  const query = { fieldSelector: `source=${AGENT_COMPONENT}` };
-  const events = await listAllPages(client, { path: collectionPath(EVENTS, namespace), query }).catch(
-    ignoreUnreadable,
-  );
+  return await listContainerEvents(client, namespace, `source=${AGENT_COMPONENT}`);
+}
+
+/**
+ * Adds the kubelet's Events about refusals by the gate to the agents' Events. Listing Events is slow in a large
+ * cluster, so they are read only if a container is in the kubelet's back-off on a node without a ready agent.
+ */
+export async function withGateRefusals(
+  client: ApiClient,
+  namespace: string | undefined,
+  { pods, agentNodes, containerEvents }: Pick<ProtectionFacts, 'pods' | 'agentNodes' | 'containerEvents'>,
+): Promise<readonly ContainerEvent[] | undefined> {
+  const mayWait = (pod: Pod): boolean =>
+    agentNodes?.has(nodeOf(pod)) !== true &&
+    toPodContainers(pod).stalled.some((each) => 'lastStartMs' in each);
+  if (containerEvents === undefined || !pods.some(mayWait)) return containerEvents;
+  const refusals = await listContainerEvents(client, namespace, `reason=${FAILED_CONTAINER_EVENT}`);
+  return [...containerEvents, ...(refusals ?? [])];
+}
+
+async function listContainerEvents(client: ApiClient, namespace: string | undefined, fieldSelector: string) {
+  const path = collectionPath(EVENTS, namespace);
+  const events = await listAllPages(client, { path, query: { fieldSelector } }).catch(ignoreUnreadable);
   return events && toContainerEvents(events.objects as Event[]);
 }
 

@@ -3,7 +3,7 @@
 
 export interface WorkloadNote {
   /** Set for the remarks that `workloads` also prints as a warning, or that the browser page shows in another way. */
-  readonly kind?: 'monitorEnd' | 'uncheckedStart' | 'unlistable' | undefined;
+  readonly kind?: 'monitorEnd' | 'uncheckedStart' | 'unlistable' | 'waitsForAgent' | undefined;
   /** A part of a sentence. It is empty if there is nothing to say. */
   readonly text: string;
   /** A form of `text` that fits a table cell of the browser page. */

@@ -1,6 +1,7 @@
 // Builds the rows that `workloads` and the browser page show: each workload with its state, policies and proposal.
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import { parseAwaitedNode } from '@runtime-enforcer/api/resources/container-event';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { workloadOrPodOf } from '@runtime-enforcer/api/resources/pod-workload';
 import {
@@ -139,13 +140,21 @@ function toRow(workload: Workload, facts: RowFacts): Pick<WorkloadDetails, 'row'
     if (unboundPolicy !== undefined) note = 'not bound to its policy';
     else if (policies.length > 0) note = 'some pods have no policy';
   }
+  // A workload with a template is rated by the pods that it would start. A bare pod without a node is just not running.
+  if (template === undefined && isEnforced(state) && judged.every(({ nodeName }) => nodeName === '')) {
+    state = 'unknown';
+    note = 'the pod is not scheduled';
+  }
   const notes =
     namespace.pods === undefined
       ? [{ text: 'not verified: you may not see its pods' }]
-      : [{ kind: least?.noteKind, text: note }, ...noteUncheckedStarts(pods, namespace)];
+      : [
+          { kind: least?.noteKind, text: note },
+          ...noteWaitForNewNode(pods),
+          ...noteUncheckedStarts(pods, namespace),
+        ];
   // Only an Event shows that the agent cannot enforce a running container.
-  const isEnforced = state === 'protected' || state === 'monitored';
-  if (isEnforced && pods.length > 0 && namespace.containerEvents === undefined)
+  if (isEnforced(state) && pods.length > 0 && namespace.containerEvents === undefined)
     notes.push({ text: 'not verified: you may not list Events' });
 
   const row: WorkloadRow = {
@@ -163,6 +172,20 @@ function toRow(workload: Workload, facts: RowFacts): Pick<WorkloadDetails, 'row'
   };
   const [openUntil] = judged.flatMap((pod) => pod.openUntil ?? []).sort(byTime);
   return { row: openUntil === undefined ? row : { ...row, openUntil }, notes };
+}
+
+function isEnforced(state: WorkloadRow['state']): boolean {
+  return state === 'protected' || state === 'monitored';
+}
+
+/** Returns a note if the controller keeps one of these pods off a new node until the agent is ready there. */
+function noteWaitForNewNode(pods: readonly Pod[]): WorkloadNote[] {
+  const conditions = pods.flatMap(({ status }) => status?.conditions ?? []);
+  const [node] = conditions.flatMap(({ type, message = '' }) =>
+    type === 'PodScheduled' ? (parseAwaitedNode(message) ?? []) : [],
+  );
+  if (node === undefined) return [];
+  return [{ kind: 'waitsForAgent', text: `the pod waits for the agent on the new node ${node}` }];
 }
 
 function allowListOf(

@@ -4,7 +4,7 @@
 import { EventEmitter, once } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
-import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
+import { AGENT_COMPONENT, FAILED_CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { toContainerEvents } from '@runtime-enforcer/api/status/workloads/pod-containers';
@@ -107,9 +107,8 @@ export class ClusterCache {
   }
 
   #listForbidden(): string[] {
-    return this.#watches.namespaced
-      .filter((watch) => watch.isForbidden())
-      .map(({ resource }) => resource.plural);
+    const forbidden = this.#watches.namespaced.filter((watch) => watch.isForbidden());
+    return [...new Set(forbidden.map(({ resource }) => resource.plural))];
   }
 
   #onChange(namespace: string | undefined): void {
@@ -140,7 +139,8 @@ export class ClusterCache {
   }
 
   #createModel(name: string): NamespaceModel {
-    const { policies, proposals, pods, workloads, events, webhooks, clusterPolicies } = this.#watches;
+    const { policies, proposals, pods, workloads, events, failures, webhooks, clusterPolicies } =
+      this.#watches;
     // A user who may not list pods across the cluster cannot find out where Runtime Enforcer is installed. In that
     // case, look for its pods in this namespace.
     const own = toAgentFacts(toComponents(pods.values(name), webhooks.values()));
@@ -150,7 +150,9 @@ export class ClusterCache {
       proposals: proposals.values(name),
       pods: pods.isForbidden() ? undefined : pods.values(name),
       objects: workloads.flatMap((watch) => watch.values(name)),
-      containerEvents: events.isForbidden() ? undefined : toContainerEvents(events.values(name) as Event[]),
+      containerEvents: events.isForbidden()
+        ? undefined
+        : toContainerEvents([...events.values(name), ...failures.values(name)] as Event[]),
       agents: { ...this.#agents, productNamespaces: this.#agents.productNamespaces ?? own.productNamespaces },
       // Leave Events out of the resources that the user may not watch. Readiness for protect mode can be checked
       // without Events, so a missing permission for them must not stop that check. The plugin's commands do the same.
@@ -181,6 +183,11 @@ function createWatches(client: ApiClient, scope: string | undefined, onChange: (
     resource: EVENTS,
     fieldSelector: `source=${AGENT_COMPONENT}`,
   });
+  const failures = createResourceWatch({
+    ...scoped,
+    resource: EVENTS,
+    fieldSelector: `reason=${FAILED_CONTAINER_EVENT}`,
+  });
   const workloads = WORKLOADS.map((resource) => {
     const options = {
       ...scoped,
@@ -201,13 +208,14 @@ function createWatches(client: ApiClient, scope: string | undefined, onChange: (
     transform: orError(clusterPolicyOf),
   });
 
-  const namespaced = [policies, proposals, pods, events, ...workloads];
+  const namespaced = [policies, proposals, pods, events, failures, ...workloads];
   const all = [...namespaced, components, clusterPolicies, webhooks];
   return {
     policies,
     proposals,
     pods,
     events,
+    failures,
     workloads,
     components,
     webhooks,

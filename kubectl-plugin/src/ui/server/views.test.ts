@@ -1,7 +1,7 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
-import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { EVENTS, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { expect, it, onTestFinished } from 'vitest';
 import { CLUSTER_POLICIES, clusterPolicyOf, PODS, POLICIES } from '../../cluster/objects.ts';
@@ -31,6 +31,35 @@ it('shows the pods of a policy that it cannot read as not confirmed, and none of
   const { view } = toFrame(cache.snapshot(), route, { context: '', scope: '' });
   expect(view).toMatchObject({ kind: 'missing' });
   expect(JSON.stringify(view)).toContain('cannot be read: spec.laterField');
+});
+
+it("says on which node a pod waits for the agent, also during the kubelet's back-off", async () => {
+  const api = createMemoryApi();
+  api.put(objectPath({ resource: POLICIES, ...WEB }), {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: WEB,
+    spec: { mode: 'protect', binding: { allPods: true }, defaultRules: {} },
+  });
+  api.put(objectPath({ resource: PODS, ...WEB }), {
+    metadata: WEB,
+    spec: { nodeName: 'node-1', containers: [{ name: 'app' }] },
+    status: { containerStatuses: [{ name: 'app', state: { waiting: { reason: 'CrashLoopBackOff' } } }] },
+  });
+  api.put(objectPath({ resource: EVENTS, ...WEB }), {
+    metadata: WEB,
+    involvedObject: { ...WEB, fieldPath: 'spec.containers{app}' },
+    source: { component: 'kubelet', host: 'node-1' },
+    lastTimestamp: '2026-01-01T10:00:00Z',
+    reason: 'Failed',
+    message: 'Error: it waits for the agent of Runtime Enforcer, which is not answering on this node',
+  });
+  const cache = new ClusterCache(api.client, undefined);
+  cache.start();
+  onTestFinished(async () => await cache.stop());
+  await expect
+    .poll(() => cache.snapshot().namespaces, { timeout: 60_000 })
+    .toMatchObject([{ rows: [{ state: 'unknown', note: 'the pod waits for the agent on node node-1' }] }]);
 });
 
 it('never shows a status that cannot be read as free of violations', async () => {

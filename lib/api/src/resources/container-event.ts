@@ -38,15 +38,30 @@ export function isUncheckedDaemonSetStart(event: Readonly<Record<'reason' | 'mes
 const GATE_REFUSAL =
   /waits for the agent of Runtime Enforcer, which is not answering on this node(?:; the gate opens at (\S{20}))?/;
 
+/** The reason of the kubelet's Event about a container that it could not create or start. */
+export const FAILED_CONTAINER_EVENT = 'Failed';
+
+export interface GateRefusal {
+  /** When the gate opens at the latest. It is undefined if the gate has no time limit, or is of release 0.10.0. */
+  readonly opensAtMs: number | undefined;
+}
+
 /**
  * Reads the gate's refusal from a container's status or from an Event of the kubelet, and returns undefined for any
- * other message. `opensAtMs` is undefined if the gate has no time limit, or is of release 0.10.0.
+ * other message.
  */
-export function parseGateRefusal(message: string): { readonly opensAtMs: number | undefined } | undefined {
+export function parseGateRefusal(message: string): GateRefusal | undefined {
   const match = GATE_REFUSAL.exec(message);
   if (match === null) return undefined;
   const opensAtMs = Date.parse(match[1] ?? '');
   return { opensAtMs: Number.isNaN(opensAtMs) ? undefined : opensAtMs };
+}
+
+/** Reads the node from the error with which the controller keeps a pod off a new node whose agent is not ready. */
+export function parseAwaitedNode(message: string): string | undefined {
+  return /waits for the agent of Runtime Enforcer, .{0,100} on the new node "([a-z0-9.-]+)"/.exec(
+    message,
+  )?.[1];
 }
 
 /** The `fieldPath` of a container in an Event about its pod. */

@@ -1,6 +1,9 @@
 import {
   CONTAINER_EVENT,
   containerFieldPath,
+  FAILED_CONTAINER_EVENT,
+  type GateRefusal,
+  parseGateRefusal,
   parseUncheckedStart,
   REFUSAL_PHRASE,
 } from '../../resources/container-event.ts';
@@ -29,10 +32,18 @@ interface ContainerStatus {
   readonly image?: string | undefined;
   readonly state?: {
     readonly running?: object;
-    readonly waiting?: { readonly message?: string };
-    readonly terminated?: { readonly message?: string; readonly exitCode?: number };
+    readonly waiting?: { readonly reason?: string; readonly message?: string };
+    readonly terminated?: { readonly reason?: string; readonly message?: string; readonly exitCode?: number };
   };
+  readonly lastState?: { readonly terminated?: { readonly startedAt?: string | Date } };
 }
+
+/** A container that does not run, and that the gate has refused or may have refused. */
+type StalledContainer = { readonly name: string } & (
+  | { readonly refusal: GateRefusal }
+  /** While the kubelet shows `CrashLoopBackOff`, only its Events say why the last attempt failed. */
+  | { readonly lastStartMs: number }
+);
 
 export interface PodContainers {
   /** The names of the containers that are running or can still start. */
@@ -44,6 +55,7 @@ export interface PodContainers {
   readonly started: readonly string[];
   /** A message with the container runtime's error, if the agent refused to let one of the containers start. */
   readonly refusal: string | undefined;
+  readonly stalled: readonly StalledContainer[];
   /** The pod's RuntimeClass. It is empty for the default runtime. */
   readonly runtimeClassName: string;
 }
@@ -57,7 +69,7 @@ export interface AgentEvent {
   readonly involvedObject: Readonly<Partial<Record<'namespace' | 'name' | 'uid' | 'fieldPath', string>>>;
 }
 
-/** An Event that an agent recorded for a container. */
+/** An Event that an agent recorded for a container, or in which the kubelet quotes the gate's refusal. */
 export interface ContainerEvent {
   readonly podNamespace: string;
   readonly podName: string;
@@ -68,6 +80,8 @@ export interface ContainerEvent {
   readonly nodeName: string;
   readonly reason: string;
   readonly message: string;
+  /** Set for an Event of the kubelet. */
+  readonly refusal?: GateRefusal & { readonly atMs: number };
 }
 
 const CONTAINER_REASONS: ReadonlySet<string> = new Set(Object.values(CONTAINER_EVENT));
@@ -87,7 +101,8 @@ export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): 
     if (hasStarted(container)) return [];
     const { name, state } = container;
     const message = state?.waiting?.message ?? state?.terminated?.message ?? '';
-    return message.includes(REFUSAL_PHRASE) ? [`container ${name} was refused: ${message}`] : [];
+    const isOfAgent = message.includes(REFUSAL_PHRASE) && parseGateRefusal(message) === undefined;
+    return isOfAgent ? [`container ${name} was refused: ${message}`] : [];
   });
   return {
     active: namesOf([...initContainers, ...containers, ...ephemeralContainers]).filter(
@@ -95,8 +110,39 @@ export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): 
     ),
     started: namesOf(statuses.filter(hasStarted)),
     refusal,
+    stalled: statuses.flatMap((container) => toStalled(container) ?? []),
     runtimeClassName,
   };
+}
+
+function toStalled({ name, state, lastState }: ContainerStatus): StalledContainer | undefined {
+  if (state?.waiting?.reason === 'CrashLoopBackOff')
+    return { name, lastStartMs: Date.parse(String(lastState?.terminated?.startedAt)) || 0 };
+  // A container that has run can write its own termination message, so that message counts only for a failed start.
+  const failure = state?.terminated?.reason === 'StartError' ? state.terminated : state?.waiting;
+  const refusal = parseGateRefusal(failure?.message ?? '');
+  return refusal && { name, refusal };
+}
+
+/**
+ * Returns the gate's refusal for each container of a pod that has not run since the gate refused it.
+ * @param events the Events of this pod
+ */
+export function findGateRefusals(
+  { stalled }: PodContainers,
+  events: readonly ContainerEvent[] = [],
+): ReadonlyMap<string, GateRefusal> {
+  const refusals = new Map<string, GateRefusal>();
+  for (const container of stalled) {
+    if ('refusal' in container) {
+      refusals.set(container.name, container.refusal);
+      continue;
+    }
+    const fieldPaths = [containerFieldPath(container.name), `spec.initContainers{${container.name}}`];
+    const { refusal } = events.findLast((each) => each.refusal && fieldPaths.includes(each.fieldPath)) ?? {};
+    if (refusal !== undefined && refusal.atMs > container.lastStartMs) refusals.set(container.name, refusal);
+  }
+  return refusals;
 }
 
 /** Returns what {@link toPodContainers} would return if nobody had added a debug container to the pod. */
@@ -147,7 +193,7 @@ export function otherImageName(pod: PodWithContainers, container: string): strin
 /**
  * Returns the latest Event that each agent recorded for each container, sorted from old to new. The result also
  * includes every earlier Event which says that a container started before its policy was enforced. Those earlier Events
- * come first.
+ * come first. The kubelet's latest Event about a refusal by the gate is kept beside the agent's Event.
  */
 export function toContainerEvents(events: readonly AgentEvent[]): readonly ContainerEvent[] {
   const timeOf = ({ lastTimestamp = '' }: AgentEvent): number => Date.parse(lastTimestamp) || 0;
@@ -162,17 +208,23 @@ export function toContainerEvents(events: readonly AgentEvent[]): readonly Conta
       fieldPath = '',
     } = involvedObject;
     const nodeName = event.source?.host ?? '';
-    const key = JSON.stringify([podNamespace, podName, podUid, fieldPath, nodeName]);
+    const refusal = refusalIn(event);
+    const key = JSON.stringify([podNamespace, podName, podUid, fieldPath, nodeName, refusal === undefined]);
     const replaced = newest.get(key);
     if (replaced !== undefined && parseUncheckedStart(replaced) !== undefined) starts.push(replaced);
     newest.delete(key);
-    newest.set(key, { podNamespace, podName, podUid, fieldPath, nodeName, reason, message });
+    const kept = { podNamespace, podName, podUid, fieldPath, nodeName, reason, message };
+    newest.set(key, refusal ? { ...kept, refusal: { ...refusal, atMs: timeOf(event) } } : kept);
   }
   return [...starts, ...newest.values()];
 }
 
-export function isContainerEvent({ reason = '' }: AgentEvent): boolean {
-  return CONTAINER_REASONS.has(reason);
+export function isContainerEvent(event: AgentEvent): boolean {
+  return CONTAINER_REASONS.has(event.reason ?? '') || refusalIn(event) !== undefined;
+}
+
+function refusalIn({ reason, message = '' }: AgentEvent): GateRefusal | undefined {
+  return reason === FAILED_CONTAINER_EVENT ? parseGateRefusal(message) : undefined;
 }
 
 /** Whether the Event reports a container that runs unchecked. */
@@ -205,9 +257,10 @@ export function eventsOfPod(
  * @param events the Events of this pod, or undefined if they cannot be listed
  */
 export function findPodProblem(
-  { refusal, started, runtimeClassName }: PodContainers,
+  containers: PodContainers,
   events: readonly ContainerEvent[] | undefined,
 ): string | undefined {
+  const { refusal, started, runtimeClassName } = containers;
   // A RuntimeClass may be a sandbox that the agent cannot check. Only an Event would show that, so without access to
   // Events the pod cannot be called protected.
   if (refusal === undefined && events === undefined && runtimeClassName !== '')
@@ -216,7 +269,10 @@ export function findPodProblem(
   // The Event gives the reason without the runtime's own wording, and some runtimes leave the reason out of the status.
   const isRefused = ({ reason, fieldPath }: ContainerEvent): boolean =>
     reason === CONTAINER_EVENT.refused && !started.map(containerFieldPath).includes(fieldPath);
-  return events?.find((event) => isUnchecked(event) || isRefused(event))?.message ?? refusal;
+  // The agent's Events about a container that now waits at the gate describe an earlier attempt or run.
+  const waiting = Array.from(findGateRefusals(containers, events).keys(), containerFieldPath);
+  const current = events?.filter(({ fieldPath }) => !waiting.includes(fieldPath));
+  return current?.find((event) => isUnchecked(event) || isRefused(event))?.message ?? refusal;
 }
 
 function hasStarted({ state }: ContainerStatus): boolean {

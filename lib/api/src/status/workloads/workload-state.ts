@@ -1,6 +1,7 @@
 // Decides how well a pod is protected. The commands `workloads` and `status`, the browser page, the metrics and the
 // Reports all show this state.
 import { type AppliedPolicy, type NamespacePolicies, selectPolicies } from '../../policy/applied-policies.ts';
+import type { GateRefusal } from '../../resources/container-event.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { hasConditions, isEnabled } from '../../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
@@ -45,6 +46,8 @@ export interface PodFacts extends EnforcementFacts {
   readonly isProductPod: boolean;
   /** Why the agent refused a container, or cannot check it. */
   readonly problem: string | undefined;
+  /** Set if one of the containers has not run since the gate refused it. */
+  readonly gateRefusal?: GateRefusal | undefined;
   readonly nowMs: number;
 }
 
@@ -57,8 +60,8 @@ export interface ExplainedState<State = PodState> {
   readonly state: State;
   /** An explanation of the state for the user, or an empty string. */
   readonly note: string;
-  /** Set if `note` only says when a temporary monitor mode ends. */
-  readonly noteKind?: 'monitorEnd';
+  /** Set if `note` only says when a temporary monitor mode ends, or that a pod waits for its node's agent. */
+  readonly noteKind?: 'monitorEnd' | 'waitsForAgent';
 }
 
 export interface StateOfPod extends ExplainedState {
@@ -77,6 +80,8 @@ export interface StateOfPod extends ExplainedState {
   readonly shell: PodShell;
   /** The kind of problem, if the state is caused by the node or the controller rather than by the pod. */
   readonly enforcementProblem?: EnforcementProblem['kind'];
+  /** Set if the pod waits for its node's agent. */
+  readonly gateRefusal?: GateRefusal;
 }
 
 /**
@@ -113,11 +118,14 @@ export function stateOfPod(
     const shell = state === 'unknown' || state === 'notEnforceable' ? 'unknown' : access;
     return { state, note, policies, mode, shell };
   }
-  function toProblemVerdict({ kind, note }: EnforcementProblem): StateOfPod {
-    return {
-      ...toVerdict(kind === 'notConfirmed' ? 'unknown' : 'notEnforceable', note),
-      enforcementProblem: kind,
-    };
+  function toProblemVerdict({ kind, note, isUnreachable }: EnforcementProblem): StateOfPod {
+    const state = kind === 'notConfirmed' ? 'unknown' : 'notEnforceable';
+    const verdict = { ...toVerdict(state, note), enforcementProblem: kind };
+    // A refusal stays in the pod's status until the kubelet tries again, also after the agent is back.
+    const { node, gateRefusal } = pod;
+    if (state !== 'unknown' || isUnreachable || !gateRefusal || !node || node.hasReadyAgent) return verdict;
+    const waiting = `the pod waits for the agent on node ${node.name}`;
+    return { ...verdict, note: waiting, noteKind: 'waitsForAgent', gateRefusal };
   }
   /**
    * Returns `state` as the result for a pod that is not fully protected. But the pod's node may still enforce a policy
@@ -229,10 +237,17 @@ function coversEveryDirectory(entries: readonly string[] = []): boolean {
   return entries.includes('/**') || entries.includes('/*/**');
 }
 
-/** Returns the least protected of the pods' states. Among equal states, the one with the longest note is chosen. */
+/**
+ * Returns the least protected of the pods' states. Among equal states, a pod that waits for the agent is chosen, or else
+ * the one with the longest note.
+ */
 export function leastProtected(verdicts: readonly ExplainedState[]): ExplainedState | undefined {
   const rank = ({ state }: ExplainedState) => POD_STATES.indexOf(state);
-  return verdicts.toSorted((one, other) => rank(one) - rank(other) || other.note.length - one.note.length)[0];
+  const waits = ({ noteKind }: ExplainedState) => Number(noteKind === 'waitsForAgent');
+  return verdicts.toSorted(
+    (one, other) =>
+      rank(one) - rank(other) || waits(other) - waits(one) || other.note.length - one.note.length,
+  )[0];
 }
 
 /** Returns the least restrictive of several containers' shell restrictions, or `allowed` for an empty list. */
