@@ -31,10 +31,14 @@ export function toOwnerKey(namespace: string | undefined, kind: string, name: st
   return `${namespace ?? ''}/${kind}/${name}`;
 }
 
-/** Returns the workload of a pod. It also accepts a pod template that stands in for a pod and is named `Kind/name`. */
-export function findWorkloadOf({ metadata }: Pod, owners: PodOwners | undefined): PodWorkload {
-  const [kind = '', name] = metadata.name.split('/');
-  if (name !== undefined) return { kind, name };
+/** A pod, or a pod template that stands in for the next pod of the workload `templateOf`. */
+export type PodOrTemplate = Pod & { readonly templateOf?: PodWorkload };
+
+export function findWorkloadOf(
+  { metadata, templateOf }: PodOrTemplate,
+  owners: PodOwners | undefined,
+): PodWorkload {
+  if (templateOf !== undefined) return templateOf;
   const pod = toOwnedPod(metadata);
   const wanted = findOwnerToRead(pod);
   const owner = wanted && owners?.get(toOwnerKey(metadata.namespace, wanted.resource.kind, wanted.name));

@@ -19,6 +19,7 @@ import {
   waitsForReadyPods,
 } from './rollout-progress.ts';
 import { templateOf, type WorkloadResource } from '../cluster/workloads.ts';
+import type { PodOrTemplate } from '../cluster/pod-owners.ts';
 
 /** The facts that the plugin needs from the object of a built-in workload, such as a Deployment. */
 export interface WorkloadObject extends WorkloadReference {
@@ -55,7 +56,8 @@ export function toWorkloadObject(object: Workload, resource: WorkloadResource): 
   const template = {
     metadata: { ...written.metadata, name: `${resource.kind}/${name}`, namespace },
     spec: specWithHooks(written),
-  } as Pod;
+    templateOf: { kind: resource.kind, name },
+  } as PodOrTemplate;
   return {
     kind: resource.kind,
     name,

@@ -9,6 +9,7 @@ import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-ale
 import { counted } from '../../output/named.ts';
 import type { Paragraph } from '../../output/paragraphs.ts';
 import { workloadOfViolation } from '../../model/workload-rows.ts';
+import { refOfRecord } from '../../model/namespace.ts';
 
 /** A listed violation with its policy, and with the reason why it looks suspicious, if there is one. */
 export type Finding = Pick<Advice<ViolationRecord>, 'policy' | 'exec' | 'suspicion'>;
@@ -84,7 +85,7 @@ export function adviseOnRecordedShells(findings: readonly Finding[]): Paragraph[
 
 /** Returns the namespace and name of a violation's workload, such as `shop/web`. */
 export function nameWorkload({ policy, exec }: Finding): string {
-  return workloadOfViolation(exec).replace(/^[^/]*/, () => policy.metadata.namespace);
+  return `${policy.metadata.namespace}/${refOfRecord(exec).name}`;
 }
 
 function isApplicationShell({ suspicion }: Finding): boolean {

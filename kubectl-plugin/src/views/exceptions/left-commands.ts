@@ -14,7 +14,8 @@ import { shellWord } from '../../output/shell-word.ts';
 import { BULK_REASON } from '../../forecast/bulk-exceptions.ts';
 import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from '../advice/shell-suggestions.ts';
 import { settingsCommand, settingsWords } from '../advice/violation-remedies.ts';
-import { workloadOfViolation } from '../../model/workload-rows.ts';
+import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
+import { refOfRecord } from '../../model/namespace.ts';
 
 /**
  * The reasons for not allowing a shell command, in the order of printing. Each follows the words "Left out, because".
@@ -95,7 +96,7 @@ export function describeLastingSuspicion(step: Advice, attack: AdvisedExec): str
 }
 
 export function describeAttack(exec: AdvisedExec): string {
-  const workload = workloadOfViolation({ podName: '', ...exec }).replace('/', ' ');
+  const workload = describeWorkload(refOfRecord({ podName: '', ...exec }));
   if (mayBeDropped(exec)) return `${workload} started ${exec.executablePath}, which is not from its image`;
   return `${workload} ran \`${shellCommandOf(exec) ?? ''}\`, which adds to another of its shell commands`;
 }
