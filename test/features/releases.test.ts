@@ -302,6 +302,22 @@ describe('an unprepared release', () => {
     },
   );
 
+  it.each([EXPLAIN, 'violations --workload orders'])(
+    'warns in %s of a restart that stops all pods',
+    async (line) => {
+      const cluster = await startProtected();
+      serve(await cluster.deploy('orders', { replicas: 2, spec: { strategy: { type: 'Recreate' } } }));
+      serve(await cluster.deploy('rolling', { replicas: 2 }));
+      await cluster.untilQuiet();
+      expect((await cluster.tryRun(line)).stderr).toMatch(
+        /all pods stop during the rollout.*accept that outage:\n +kubectl rollout restart deployment\/orders -n shop/,
+      );
+      expect((await cluster.tryRun('violations --workload rolling')).stderr).toMatch(
+        /each of its tasks\.\n +kubectl rollout restart deployment\/rolling -n shop/,
+      );
+    },
+  );
+
   it('prints the acknowledgement after a single grant too, except beside an intruder', async () => {
     const cluster = await startProtected();
     const [orders, other] = [await cluster.deploy('orders'), await cluster.deploy('other')];

@@ -157,6 +157,13 @@ describe('a workload that --ready-after has left in monitor mode', () => {
     expect(await listRows(cluster)).toMatchObject([{ nextStep: `${ROUND} --dry-run` }]);
     expect(await cluster.run('workloads')).toMatch(/no other pod that is ready.*kubectl delete pod db-/);
   });
+
+  it('suggests no rollout for the pod of an operator that autoBind has missed', async () => {
+    const cluster = await startCluster();
+    await cluster.deploy('db', { kind: 'StatefulSet', replicas: 2, owner: OWNER });
+    await bindAutomatically(cluster, 'db', 'StatefulSet');
+    expect(await cluster.run('workloads -o wide')).toMatch(/one pod stops at once.*kubectl delete pod db-/);
+  });
 });
 
 it.each(ALL)('bind says whether all pods of %s stop', async (name, options) => {

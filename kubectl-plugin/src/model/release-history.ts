@@ -13,10 +13,12 @@ import { labelsOf, ownerOf, textsOf } from '../base/kube-types.ts';
 import { ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';
 import { CONTROLLER_REVISIONS, POD_TEMPLATE, templateOf, WORKLOADS } from '../cluster/workloads.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
+import { PODS_AND_OBJECTS, readNamespace } from './namespace-reader.ts';
+import type { Workload } from './workload.ts';
 
 export interface DeniedRelease {
   readonly policy: WorkloadPolicy;
-  readonly workload: WorkloadReference;
+  readonly workload: Workload;
 }
 
 type NamespaceHistory = (workload: WorkloadReference) => WorkloadHistory;
@@ -37,8 +39,9 @@ export async function findDeniedReleases(
     if (blocked === undefined || seen.has(workloadOperand(blocked.workload))) continue;
     seen.add(workloadOperand(blocked.workload));
     historyOf ??= await readHistory(client, step.policy.metadata.namespace);
-    if (beganWithRelease(blocked, historyOf(blocked.workload)))
-      releases.push({ policy: step.policy, workload: blocked.workload });
+    if (!beganWithRelease(blocked, historyOf(blocked.workload))) continue;
+    const namespace = await readNamespace(client, step.policy.metadata.namespace, PODS_AND_OBJECTS);
+    releases.push({ policy: step.policy, workload: namespace.workload(blocked.workload) });
   }
   return releases;
 }

@@ -62,13 +62,10 @@ export function toWaitingFacts(
   policy: WorkloadPolicy,
   readyAfter: ReadyAfter,
 ): WaitingFacts {
-  // If another object owns the workload, its controller may undo a `rollout restart`. So suggest deleting a pod
-  // instead.
-  const restartable = object?.owner === undefined ? object : undefined;
   const restart = restartOf({
     ref: workload,
     namespace,
-    object: restartable,
+    object,
     pods: pods.filter((pod) => !isFinished(pod)),
   });
   return {

@@ -1,16 +1,17 @@
 // Suggests the steps for a new version of a workload whose shell commands are denied: switch the workload to monitor
 // mode for a limited time, record its shell commands, allow them, and return to protect mode.
-import { type Command, kubectl, plugin } from '../../base/command.ts';
+import type { Message } from '../../base/line.ts';
+import { type Command, plugin } from '../../base/command.ts';
 import { type Advice, RECORDING_COST } from '../../advice/adviser.ts';
 import { findLeftStarts, type AllowedScope } from '../../advice/unprepared-release.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { findBuiltInWorkload } from '../../cluster/workloads.ts';
 import type { Paragraph } from '../../output/paragraphs.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { hasRollouts } from '../../model/rollout-progress.ts';
+import type { Workload } from '../../model/workload.ts';
+import { restartOf } from '../workloads/restart.ts';
 import { settingsCommand, policyOperand } from './violation-remedies.ts';
 import type { DeniedRelease } from '../../model/release-history.ts';
 
@@ -54,12 +55,11 @@ export function withoutRecording<Step extends Advice>(step: Step): Step {
  * monitor mode before they start recording, because the command of step 3 does not allow a shell command that was
  * recorded while it was denied.
  */
-export function adviseOnRelease({ policy, workload }: DeniedRelease): Paragraph[] {
+export function adviseOnRelease({ policy, workload: released }: DeniedRelease): Paragraph[] {
+  const workload = released.ref;
   const { namespace } = policy.metadata;
   const operand = workloadOperand(workload);
   const monitorFor = (time: string) => monitorCommand(policyOperand(policy), namespace, workload, time);
-  const resource = findBuiltInWorkload(workload.kind);
-  const restart = kubectl`rollout restart ${operand} -n ${namespace}`;
   return [
     {
       text: `The denials of ${operand} began right after a release. An attack can look the same, so first confirm with its team that the new version starts a shell. If the team cannot confirm that, treat the denials as an attack (see the manual: docs/guides/respond-to-a-denial.md). Otherwise take these steps in order.`,
@@ -71,13 +71,7 @@ export function adviseOnRelease({ policy, workload }: DeniedRelease): Paragraph[
         recordingCommand(policy, workload, OPENING_TIME),
       ],
     },
-    {
-      text:
-        workload.kind === 'CronJob'
-          ? `2. Let the CronJob run once. If its next run is more than ${OPENING_TIME} away, start a Job from it now, or choose a longer time in step 1.`
-          : '2. Restart the workload, and let it run each of its tasks.',
-      commands: resource !== undefined && hasRollouts(resource) ? [restart] : [],
-    },
+    adviseOnRestart(released),
     {
       // The command below deliberately has no `--wait`. If the policy is kept in git, a sync may remove the new
       // exception before the user has committed it (step 4), and `--wait` would then fail.
@@ -89,6 +83,22 @@ export function adviseOnRelease({ policy, workload }: DeniedRelease): Paragraph[
       commands: [monitorFor('0').with('--wait')],
     },
   ];
+}
+
+function adviseOnRestart(workload: Workload): Message {
+  if (workload.ref.kind === 'CronJob')
+    return {
+      text: `2. Let the CronJob run once. If its next run is more than ${OPENING_TIME} away, start a Job from it now, or choose a longer time in step 1.`,
+    };
+  const restart = restartOf(workload);
+  const warning =
+    restart?.outage === undefined
+      ? ''
+      : ` If you restart the workload, ${restart.outage}. Restart it when you can accept that outage:`;
+  return {
+    text: `2. Restart the workload, and let it run each of its tasks.${warning}`,
+    commands: restart && [restart.command],
+  };
 }
 
 /**

@@ -23,7 +23,8 @@ export function restartOf(
   missed: readonly Pod[] = pods,
 ): Restart | undefined {
   if (kind === 'Job' || kind === 'CronJob') return undefined;
-  if (object?.progress !== undefined && object.blocker === undefined) {
+  // If another object owns the workload, its controller may undo a `rollout restart`.
+  if (object?.progress !== undefined && object.blocker === undefined && object.owner === undefined) {
     const command = kubectl`rollout restart ${kind.toLowerCase()}/${name} -n ${namespace}`;
     if (object.stopsAllPods) return { command, outage: ALL_PODS_STOP };
     // With `podManagementPolicy: Parallel`, the rollout of a StatefulSet stops a pod even if another one is down.
