@@ -47,9 +47,7 @@ export async function readRuntimeIdentity(
   });
   const timer = setTimeout(() => resolve(undefined), timeoutMs);
   void connection.closed.then(() => resolve(undefined));
-  connection.client
-    .call(RUNTIME_SERVICE, 'RegisterPlugin', registration, timeoutMs)
-    .catch(() => resolve(undefined));
+  connection.client.call(RUNTIME_SERVICE, 'RegisterPlugin', registration).catch(() => resolve(undefined));
   try {
     return await identity;
   } finally {

@@ -15,8 +15,8 @@ const MAX_STREAM_ID = 0xffff_ffff;
 
 export interface TtrpcClient {
   /**
-   * Makes a unary call and returns the encoded reply. Rejects with a {@link TtrpcStatusError} for an error reply, a
-   * timeout or an oversized message, or with the reason passed to `fail`. Without `timeoutMs`, the call has no time limit.
+   * Makes a unary call and returns the encoded reply. Rejects with a {@link TtrpcStatusError} for an error reply or an
+   * oversized message, or with the reason passed to `fail`. `timeoutMs` only tells the peer how much time it has.
    */
   call(service: string, method: string, payload: Uint8Array, timeoutMs?: number): Promise<Uint8Array>;
   /** Processes bytes that arrived on the connection. A reply for which no call is waiting is ignored. */
@@ -25,34 +25,23 @@ export interface TtrpcClient {
   fail(reason: Error): void;
 }
 
-interface PendingCall {
-  resolve(frame: TtrpcFrame): void;
-  reject(error: Error): void;
-}
-
 /** Creates the client of one logical connection. It passes each request to `send` as one whole ttrpc message. */
 export function createTtrpcClient(send: (message: Uint8Array) => void): TtrpcClient {
-  const pending = new Map<number, PendingCall>();
+  const pending = new Map<number, PromiseWithResolvers<TtrpcFrame>>();
   let nextStreamId = 1;
   let failure: Error | undefined;
 
-  const exchange = async (
-    request: Uint8Array,
-    timeoutMs: number,
-    onTimeout: () => Error,
-  ): Promise<TtrpcFrame> => {
+  const exchange = async (request: Uint8Array): Promise<TtrpcFrame> => {
     if (failure !== undefined) throw failure;
     const streamId = nextStreamId;
     if (streamId > MAX_STREAM_ID) throw new Error('all ttrpc stream ids of this connection are used up');
     nextStreamId += 2;
-    const { promise, resolve, reject } = Promise.withResolvers<TtrpcFrame>();
-    const timer = timeoutMs > 0 ? setTimeout(() => reject(onTimeout()), timeoutMs) : undefined;
-    pending.set(streamId, { resolve, reject });
+    const reply = Promise.withResolvers<TtrpcFrame>();
+    pending.set(streamId, reply);
     try {
       send(encodeTtrpcFrame(streamId, TTRPC_REQUEST, request));
-      return await promise;
+      return await reply.promise;
     } finally {
-      clearTimeout(timer);
       pending.delete(streamId);
     }
   };
@@ -66,12 +55,7 @@ export function createTtrpcClient(send: (message: Uint8Array) => void): TtrpcCli
         timeoutNano: Math.round(timeoutMs * 1e6),
       });
       if (request.length > TTRPC_MAX_DATA_BYTES) throw tooLong(method, 'request', request.length);
-      const frame = await exchange(
-        request,
-        timeoutMs,
-        () =>
-          new TtrpcStatusError(TtrpcCode.deadlineExceeded, `no reply to ${method} within ${timeoutMs} ms`),
-      );
+      const frame = await exchange(request);
       if (frame.data === undefined) throw tooLong(method, 'reply', frame.length);
       const response = nriCodecs().response.decode(frame.data);
       if (response.status !== null && response.status.code !== TtrpcCode.ok) {

@@ -5,10 +5,8 @@ export const TtrpcCode = {
   ok: 0,
   unknown: 2,
   invalidArgument: 3,
-  deadlineExceeded: 4,
   resourceExhausted: 8,
   unimplemented: 12,
-  unavailable: 14,
 } as const;
 
 /** The longest message of an error reply. With this limit, the reply fits into one frame of NRI's multiplexer. */

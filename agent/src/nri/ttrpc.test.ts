@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { nriCodecs } from './messages.ts';
 import { createTtrpcClient } from './ttrpc-client.ts';
 import { createTtrpcDecoder, encodeTtrpcFrame, TTRPC_MAX_DATA_BYTES, TTRPC_REQUEST } from './ttrpc-frame.ts';
@@ -49,8 +49,6 @@ function request(streamId: number, method = 'M'): Uint8Array {
 
 const reply = (text: string) => () => Promise.resolve(Buffer.from(text));
 const flush = () => new Promise((resolve) => setImmediate(resolve));
-
-afterEach(() => void vi.useRealTimers());
 
 describe('ttrpc calls', () => {
   it('carry service, method, payload and timeout', async () => {
@@ -106,17 +104,6 @@ describe('ttrpc calls', () => {
       expect(message).toBe(text.toWellFormed().slice(0, message.length));
       expect(message.length > 0).toBe(text.length > 0);
     }
-  });
-
-  it('end with deadlineExceeded when no answer comes', async () => {
-    vi.useFakeTimers();
-    const client = createTtrpcClient(() => undefined);
-    const call = expect(client.call('s', 'Slow', new Uint8Array(), 50)).rejects.toMatchObject({
-      code: TtrpcCode.deadlineExceeded,
-      message: 'no reply to Slow within 50 ms',
-    });
-    await vi.advanceTimersByTimeAsync(50);
-    await call;
   });
 
   it('reject when the connection ends, and afterwards', async () => {

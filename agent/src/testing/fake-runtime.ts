@@ -166,12 +166,12 @@ function createPlugin(parts: {
   const replyTimeoutMs = options.replyTimeoutMs ?? (requestTimeoutMs > 0 ? requestTimeoutMs : 2_000);
 
   const call: FakeRuntimePlugin['call'] = async (method, payload, timeoutMs = replyTimeoutMs) => {
+    const late = new Error(`the plugin was dropped: no reply to ${method} within ${timeoutMs} ms`);
+    const timer = setTimeout(() => connection.close(late), timeoutMs);
     try {
       return await connection.client.call(PLUGIN_SERVICE, method, payload, timeoutMs);
-    } catch (error) {
-      const late = error instanceof TtrpcStatusError && error.code === TtrpcCode.deadlineExceeded;
-      if (late) connection.close(new Error(`the plugin was dropped: ${error.message}`));
-      throw error;
+    } finally {
+      clearTimeout(timer);
     }
   };
   const event = async (
