@@ -1,5 +1,6 @@
 // A command that is known to stop a workload or a node changes nothing and fails, unless the user insists.
 import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { describe, expect, it } from 'vitest';
 import { CLUSTER_POLICIES } from '../../kubectl-plugin/src/cluster/objects.ts';
@@ -59,6 +60,26 @@ describe('an allow-list that may lack the entrypoint', () => {
       expect(db.pod.isRunning).toBe(true);
     },
   );
+
+  it('is promoted once the container whose start was not seen has been removed', async () => {
+    const cluster = await startCluster({ learning: true });
+    const [app, sidecar] = [
+      { name: 'app', image: 'web:1' },
+      { name: 'proxy', image: 'proxy:1' },
+    ];
+    for (const { agent } of cluster.nodes) await agent.stop();
+    const web = await cluster.deploy('web', { containers: [app, sidecar] });
+    for (const { agent } of cluster.nodes) await agent.start();
+    await cluster.advance('1m');
+    web.exec('/usr/bin/envoy', { container: 'proxy' });
+    await web.pod.restartContainer('app');
+    await cluster.untilQuiet();
+    const promote = 'promote deploy-web --mode protect';
+    await expect(cluster.run(promote)).rejects.toThrow('did not see the start of container proxy');
+    await web.changeTemplate({ spec: { containers: [app] } });
+    await cluster.untilQuiet();
+    await cluster.run(promote);
+  });
 
   it('is promoted with --yes, and without any observation', async () => {
     const { cluster } = await startDatabase('old');
@@ -123,6 +144,115 @@ describe('an allow-list that may lack the entrypoint', () => {
     await db.pod.debug();
     await cluster.untilQuiet();
     await cluster.run('policy protect sts-db');
+  });
+});
+
+describe.each(['cluster', 'namespace shop'])('"protect %s --mode protect"', (scope) => {
+  const PROTECT = `protect ${scope} --mode protect --yes`;
+  const ENTRYPOINT = '/data/start';
+  const SCRIPT: Start = ['/etc/service/enabled/felix/run', { fileState: 'Created' }];
+
+  async function startDatabase(entrypoint = ENTRYPOINT) {
+    const cluster = await startCluster();
+    await monitor(cluster, scope);
+    await cluster.run(`policy set only-images '*' denied+=${ENTRYPOINT} --wait`);
+    const containers = [{ name: 'app', image: 'postgres:17', command: [entrypoint] }];
+    const db = await cluster.deploy('db', { kind: 'StatefulSet', containers });
+    await cluster.untilQuiet();
+    return { cluster, db };
+  }
+
+  async function startCalico(privileged = true) {
+    const cluster = await startCluster();
+    await monitor(cluster, scope);
+    const livenessProbe = { exec: { command: ['/bin/calico-node'] } };
+    const containers = [
+      { name: 'node', image: 'calico/node:3', securityContext: { privileged }, livenessProbe },
+    ];
+    const calico = await cluster.deploy('calico-node', { kind: 'DaemonSet', containers });
+    await cluster.untilQuiet();
+    return { cluster, calico };
+  }
+
+  it('is refused for an entrypoint, also with --yes, and its advice keeps the workload starting', async () => {
+    const { cluster, db } = await startDatabase();
+    const refusal = `could never start again: ${ENTRYPOINT} (container app of StatefulSet shop/db)`;
+    const { code, stderr } = await cluster.tryRun(`${PROTECT} --enforce-entrypoints other`);
+    expect([code, stderr]).toEqual([1, expect.stringContaining(refusal)]);
+    expect(stderr).toContain('--enforce-entrypoints shop.');
+    expect(await cluster.run(`${PROTECT} --dry-run`)).toContain(refusal);
+    const action: Action =
+      scope === 'cluster'
+        ? { kind: 'protectCluster', mode: 'protect' }
+        : { kind: 'protectNamespace', namespace: 'shop', mode: 'protect' };
+    expect(await previewOnPage(cluster, action)).toContain(refusal);
+
+    const commands = findCommands(stderr, 'protect');
+    expect(commands).toEqual([`protect ${scope} --mode protect --ready-after 7d`]);
+    for (const line of commands) await cluster.run(line);
+    await db.rollOut();
+    expect(db.pod.isRunning).toBe(true);
+  });
+
+  it('denies the entrypoint if the user insists, and then only warns on the way back from a pause', async () => {
+    const { cluster, db } = await startDatabase();
+    await cluster.run(`${PROTECT} --enforce-entrypoints shop`);
+    for (const [pause, resume] of [
+      ['--mode monitor', PROTECT],
+      ['--for 1h --reason incident', `unprotect ${scope} --for 0`],
+    ] as const) {
+      await cluster.run(`unprotect ${scope} ${pause}`);
+      expect(await cluster.run(resume)).toMatch(/the next pod cannot start.*\n.*shop\/db.*\n +\/data\/start/);
+    }
+    await db.rollOut();
+    expect(db.pods.every(({ isRunning }) => isRunning)).toBe(false);
+  });
+
+  it('is not refused for another program, a debug container or a deleted workload', async () => {
+    const { cluster, db } = await startDatabase('/app/server');
+    db.exec(ENTRYPOINT);
+    await cluster.run("policy set only-images '*' denied+=/bin/sh --wait");
+    await db.pod.debug();
+    const containers = [{ name: 'app', image: 'old:1', command: [ENTRYPOINT] }];
+    const old = await cluster.deploy('old', { containers });
+    await cluster.untilQuiet();
+    await old.delete();
+    await cluster.untilQuiet();
+    await cluster.run(PROTECT);
+  });
+
+  it('is refused while a privileged DaemonSet runs a program that would be denied', async () => {
+    const { cluster, calico } = await startCalico();
+    calico.exec(...SCRIPT);
+    await cluster.untilQuiet();
+    const { code, stderr } = await cluster.tryRun(PROTECT);
+    expect([code, stderr]).toEqual([1, expect.stringContaining(`DaemonSet shop/calico-node (${SCRIPT[0]})`)]);
+    expect(findCommands(stderr, 'protect')).toEqual([`protect ${scope} --mode protect --ready-after 7d`]);
+    await cluster.run(`${PROTECT} --enforce-privileged shop`);
+    expect(calico.exec(...SCRIPT)).toBe('denied');
+    await cluster.run(`unprotect ${scope} --mode monitor`);
+    expect(await cluster.run(PROTECT)).toContain(SCRIPT[0]);
+  });
+
+  it('is refused for the probe of a privileged DaemonSet, but not for its debug container', async () => {
+    const { cluster, calico } = await startCalico();
+    await cluster.run("policy set only-images '*' denied+=/bin/sh --wait");
+    await calico.pod.debug();
+    await cluster.untilQuiet();
+    expect(await cluster.run(`${PROTECT} --dry-run`)).not.toContain('programs of these privileged');
+    calico.exec('/bin/calico-node', { fileState: 'Modified', caller: RUNTIME });
+    await cluster.untilQuiet();
+    await expect(cluster.run(PROTECT)).rejects.toThrow('DaemonSet shop/calico-node (/bin/calico-node)');
+  });
+
+  it.each([
+    ['kubectl exec in a privileged DaemonSet', true, { caller: RUNTIME }],
+    ['a DaemonSet that is not privileged', false, {}],
+  ])('is not refused for %s', async (_, privileged, facts) => {
+    const { cluster, calico } = await startCalico(privileged);
+    calico.exec(SCRIPT[0], { ...SCRIPT[1], ...facts });
+    await cluster.untilQuiet();
+    expect(await cluster.run(PROTECT)).toContain(SCRIPT[0]);
   });
 });
 

@@ -86,7 +86,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'protect',
       summary: 'Switch a policy to protect mode, which denies what the policy does not allow',
       details:
-        'The command lists the recorded violations that protect mode will deny. The change applies to the next exec. No pod restarts, and no running program is stopped.\n\nThe command changes nothing and fails if protect mode would deny the entrypoint of a container, or if neither learning nor monitor mode has seen a learned container start.',
+        'The command lists the known programs that protect mode will deny. The change applies to the next exec. No pod restarts, and no running program is stopped.\n\nThe command changes nothing and fails if protect mode would deny the entrypoint of a container, or if neither learning nor monitor mode has seen a learned container start.',
       operands: [POLICY],
       options: [
         ONE_CONTAINER,

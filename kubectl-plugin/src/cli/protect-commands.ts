@@ -19,6 +19,16 @@ const NAME: OptionSpec = {
   flags: '--name <name>',
   help: 'the name of the cluster policy (default only-images)',
 };
+const ENFORCE = [
+  repeatable(
+    '--enforce-entrypoints <namespaces>',
+    'in these namespaces, enforce the rules even if they deny an entrypoint',
+  ),
+  repeatable(
+    '--enforce-privileged <namespaces>',
+    'in these namespaces, enforce the rules even if they may break a privileged DaemonSet',
+  ),
+];
 const CONVERT: OptionSpec = {
   flags: '--convert',
   help: 'convert a policy with binding.namespaceDefault into one for all pods, and keep its exceptions',
@@ -100,7 +110,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         summary: 'Give all namespaces a policy, including future ones',
         lead: STARTS_IN_MONITOR_MODE,
         details:
-          "The command creates or updates a ClusterWorkloadPolicy, which the users of a namespace cannot change. The policy allows the unchanged files of each container's image, the files on read-only volumes, and the files that init containers left on an emptyDir. No pod restarts. kube-system and the namespaces in the chart value admission.exemptNamespaces are left out, unless --selector lists them by name.\n\nIf the policy already exists, the command changes only what your options ask for. If the policy is already in protect mode, --restrict and --deny do not deny at once, unless you also give --mode protect. They start a trial, in which the new rules only report. To enforce the new rules, run the command again with --mode protect.\n\nWith --ready-after, a workload is ready if protect mode would deny nothing that it is known to need, and if one of its pods has started while the policy was monitoring. Every other workload gets an exception that keeps it in monitor mode. Repeat the command later to protect the workloads that have become ready.\n\nWithout --ready-after, the command fails instead of enforcing new rules on a privileged DaemonSet that has no exception, and that has not started a pod while the rules were monitored.\n\nOn a terminal, the command asks before the policy starts denying. In a script it does not ask. It then waits until the policy is in force in all namespaces, unless you give --no-wait or -o.",
+          "The command creates or updates a ClusterWorkloadPolicy, which the users of a namespace cannot change. The policy allows the unchanged files of each container's image, the files on read-only volumes, and the files that init containers left on an emptyDir. No pod restarts. kube-system and the namespaces in the chart value admission.exemptNamespaces are left out, unless --selector lists them by name.\n\nIf the policy already exists, the command changes only what your options ask for. If the policy is already in protect mode, --restrict and --deny do not deny at once, unless you also give --mode protect. They start a trial, in which the new rules only report. To enforce the new rules, run the command again with --mode protect.\n\nWith --ready-after, a workload is ready if protect mode would deny nothing that it is known to need, and if one of its pods has started while the policy was monitoring. Every other workload gets an exception that keeps it in monitor mode. Repeat the command later to protect the workloads that have become ready.\n\nWithout --ready-after, the command fails instead of denying an entrypoint or a program of a privileged DaemonSet, also with --yes. It also fails for a privileged DaemonSet that has no exception, and that has not started a pod while the rules were monitored.\n\nOn a terminal, the command asks before the policy starts denying. In a script it does not ask. It then waits until the policy is in force in all namespaces, unless you give --no-wait or -o.",
         options: [
           { flags: '-l, --selector <selector>', help: 'only the namespaces with these labels' },
           MODE,
@@ -111,10 +121,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
             flags: '--init-files',
             help: 'also allow the files that init containers left on an emptyDir; a new policy already does',
           },
-          repeatable(
-            '--enforce-privileged <namespaces>',
-            'in these namespaces, also protect privileged DaemonSets whose start was not monitored',
-          ),
+          ...ENFORCE,
           NAME,
           CONVERT,
           ...WRITE,
@@ -140,9 +147,9 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         summary: 'Give all pods of some namespaces a policy',
         lead: STARTS_IN_MONITOR_MODE,
         details:
-          'The command creates the policy only-images in each namespace. If a namespace already has its own policy for all pods, the command updates that policy instead. A new policy allows the unchanged files of each container\'s image, the files on read-only volumes, and the files that init containers left on an emptyDir. No pod restarts.\n\n"protect cluster --help" explains when a workload is ready for --ready-after.\n\nOn a terminal, the command asks before the policy starts denying. In a script it does not ask. It then waits until the nodes have loaded the policy, unless you give --no-wait or -o.',
+          'The command creates the policy only-images in each namespace. If a namespace already has its own policy for all pods, the command updates that policy instead. A new policy allows the unchanged files of each container\'s image, the files on read-only volumes, and the files that init containers left on an emptyDir. No pod restarts.\n\n"protect cluster --help" explains when a workload is ready for --ready-after. Without that option, the command fails instead of denying an entrypoint or a program of a privileged DaemonSet, also with --yes.\n\nOn a terminal, the command asks before the policy starts denying. In a script it does not ask. It then waits until the nodes have loaded the policy, unless you give --no-wait or -o.',
         operands: [{ ...NAMESPACE, repeated: true }],
-        options: [MODE, READY_AFTER, ...RESTRICT, CONVERT, ...WRITE],
+        options: [MODE, READY_AFTER, ...RESTRICT, ...ENFORCE, CONVERT, ...WRITE],
         mainOptions: ['--mode', '--ready-after', '--restrict', '--dry-run'],
         examples: [
           [

@@ -37,12 +37,9 @@ export const protectCluster = createWriteCommand(PROTECTING, async (context, _op
   const selector = selectorOf(options);
   const namespaceSelector = selector && toNamespaceSelector(selector);
   const addsInitFiles = options.flag('init-files');
-  const privileged = options
-    .texts('enforce-privileged')
-    .flatMap((each) => each.split(',').map(namespaceName));
   return await planClusterProtection(
     await context.connect(),
-    { name, namespaceSelector, addsInitFiles, privileged },
+    { name, namespaceSelector, addsInitFiles },
     protection,
   );
 });
@@ -116,10 +113,14 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
   const additions: Writable<Settings> = {};
   if (restricts) additions.shells = 'Deny';
   if (denied.length > 0) Object.assign(additions, parseSetting('denied', [...new Set(denied)]));
+  const namespacesIn = (option: string) =>
+    options.texts(option).flatMap((each) => each.split(',').map(namespaceName));
   const protection = {
     mode: modeOf(options),
     converts: options.flag('convert'),
     allowsLearned,
+    enforcesEntrypoints: namespacesIn('enforce-entrypoints'),
+    enforcesPrivileged: namespacesIn('enforce-privileged'),
     readyAfter: readReadyAfter(options),
     additions: Object.keys(additions).length > 0 ? additions : undefined,
   };

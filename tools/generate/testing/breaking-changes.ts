@@ -20,4 +20,9 @@ export const BREAKING_CHANGES: readonly BreakingChange[] = [
     step: 'Before a rollback, run `doctor --rollback-to 0.10.0`',
     lines: /--rollback-to 0\.9\.2/,
   },
+  {
+    step: "A switch of a namespace's policy to monitor mode adds the annotation `evidence-enforced` to the policy",
+    lines: /unprotect namespace shop --mode monitor/,
+    differences: /^newly writes .*evidence-enforced/,
+  },
 ];

@@ -116,7 +116,8 @@ export async function planPromotion(
     current,
     { ...promotion, mode },
   );
-  if (promotion.mode === 'protect' && promotion.insists !== true) refuseUnseenStart(title, proposal);
+  if (promotion.mode === 'protect' && promotion.insists !== true)
+    await refuseUnseenStart(connection.reader, title, proposal);
   // Write the stricter rules and the promote label in a single update. With two updates, the controller could promote
   // the proposal before it has the rules.
   const write = async () =>

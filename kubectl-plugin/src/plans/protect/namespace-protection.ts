@@ -32,6 +32,7 @@ import { toGradualEdit } from './gradual-protection.ts';
 import { awaitPolicy } from '../waits.ts';
 import type { Namespace } from '../../model/namespace.ts';
 import { EVERYTHING, readNamespace } from '../../model/namespace-reader.ts';
+import { isPaused, withMarkForPause, withoutEnforcedMark } from './privileged-refusal.ts';
 
 /** Builds the plan of `protect namespace`, which gives each named namespace a policy for all its pods. */
 export async function planNamespaceProtection(
@@ -63,7 +64,8 @@ async function readDraft(
     protection.additions?.shells &&
     toWrites({ converted: [], exceptions: [] }).flatMap(({ targets }) => targets);
   const scope = ['namespace', ...names];
-  return { scope, namespaces, shellTargets, toWrites, describeNextSteps };
+  const changes = [...(shellTargets ? ['--restrict'] : []), ...(protection.converts ? ['--convert'] : [])];
+  return { scope, changes, namespaces, shellTargets, toWrites, describeNextSteps };
 }
 
 /**
@@ -109,7 +111,11 @@ export function toNamespaceWrite(
     if (round !== undefined) edited = editExceptions(edited, toGradualEdit(round, state.name));
     return own.length > 0 ? editExceptions(edited, adding(own)) : edited;
   }
-  const change = (object: KubeObject) => withRequest(converts ? toAllPods(object, state) : object);
+  function change(object: KubeObject): KubeObject {
+    if (converts) return withRequest(toAllPods(object, state));
+    if (isUntried) return withRequest(withoutEnforcedMark(object));
+    return withRequest(mode === 'monitor' ? withMarkForPause(object) : object);
+  }
   const current = existing ?? createImagePolicy(state.name, NEW_SETTINGS);
   const policy = policyOf(change(current));
   let verb: PolicyWrite['verb'] = converts ? 'convert' : 'update';
@@ -130,6 +136,7 @@ export function toNamespaceWrite(
     mode: policy.spec.mode,
     targets: [{ namespace: state, policy }],
     evidence,
+    resumes: previous !== undefined && isPaused(previous) && !isUntried && !converts,
     rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous),
     restartsEvidence: isUntried,
     effects: [allowed, describeShellRule(additions)].filter((each) => each !== undefined),

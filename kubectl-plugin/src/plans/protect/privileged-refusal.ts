@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { plugin } from '../../base/command.ts';
 import { hasStarted } from '../../evidence/observation.ts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -16,8 +17,8 @@ import { clusterWords } from './namespace-policy.ts';
 import { isPrivileged, toExclusionCommand } from './platform-namespaces.ts';
 
 /**
- * The annotation of a cluster policy whose present rules have already been enforced in its present namespaces. After an
- * emergency, the way back from monitor mode to protect mode must not be refused.
+ * The annotation of a policy for all pods whose present rules have already been enforced in its present namespaces.
+ * After an emergency, the way back from monitor mode to protect mode must not be refused.
  */
 const ENFORCED_ANNOTATION = `${EVIDENCE_ANNOTATION}-enforced`;
 
@@ -31,13 +32,13 @@ export function withoutEnforcedMark(object: KubeObject): KubeObject {
   return mark === undefined ? object : { ...object, metadata: { ...object.metadata, annotations } };
 }
 
-/** Prepares a cluster policy for a switch to monitor mode, by noting whether its rules have been enforced until now. */
+/** Prepares a policy for a switch to monitor mode, by noting whether its rules have been enforced until now. */
 export function withMarkForPause(object: KubeObject): KubeObject {
   return recordOf(object['spec'])['mode'] === 'protect' ? withEnforcedMark(object) : object;
 }
 
-/** Whether a cluster policy is in monitor mode now, but has enforced its present rules before. */
-export function isPaused({ metadata, spec }: ClusterWorkloadPolicy): boolean {
+/** Whether a policy is in monitor mode now, but has enforced its present rules before. */
+export function isPaused({ metadata, spec }: ClusterWorkloadPolicy | WorkloadPolicy): boolean {
   return spec.mode === 'monitor' && metadata.annotations.has(ENFORCED_ANNOTATION);
 }
 

@@ -18,6 +18,7 @@ import { CLUSTER_POLICIES, POLICIES } from '../../cluster/objects.ts';
 import { named } from '../../output/named.ts';
 import { hasImageFiles } from './namespace-policy.ts';
 import { type Plan, saying, toWarnings, type Write } from '../plan.ts';
+import { findDenialHarm } from './denial-refusal.ts';
 import { reportGradualRun } from './gradual-protection.ts';
 import { previewSurvey, type Survey, surveyDraft } from './protection-survey.ts';
 import {
@@ -52,12 +53,16 @@ export async function planDraft(
   const plain = surveyDraft(draft, { exceptions: [], converted: [] }, readyAfter);
   const countsOf = ({ monitored, judged }: Survey): string[] =>
     monitored.size > 0 ? [describeCounts(judged)] : [];
+  const findHarm = ({ writes, judged, untried = [] }: Survey) =>
+    readyAfter === undefined
+      ? (findDenialHarm(draft, writes, protection) ?? draft.findHarm?.([...judged, ...untried]))
+      : undefined;
   async function planAnswers(answers: Answers): Promise<Plan> {
     const isPlain = answers.exceptions.length + answers.converted.length === 0;
     const survey = isPlain ? plain : surveyDraft(draft, answers, readyAfter);
     const plan = await planWrites(reader, draft, survey, protection);
     const changedCounts = countsOf(survey).filter((line) => !countsOf(plain).includes(line));
-    return { ...plan, notes: [...changedCounts, ...(plan.notes ?? [])] };
+    return { ...plan, harm: findHarm(survey), notes: [...changedCounts, ...(plan.notes ?? [])] };
   }
   const continueWith = async (exceptions: readonly PolicyException[]) =>
     await offerConversion(
@@ -73,8 +78,8 @@ export async function planDraft(
   return {
     ...plan,
     refusal: refusal ?? plan.refusal,
-    harm:
-      readyAfter === undefined ? draft.findHarm?.([...plain.judged, ...(plain.untried ?? [])]) : undefined,
+    // Refuse before any question. Only the exceptions of `--allow-learned` are awaited, because they can avert the harm.
+    harm: isAccepted ? undefined : findHarm(plain),
     notes: [...countsOf(plain), ...(draft.notes ?? []), ...toWarnings(unconverted), ...(plan.notes ?? [])],
   };
 }

@@ -164,7 +164,7 @@ function findWitness(
 }
 
 /** Returns the forecast for the namespace of a target. The preview and the refusals ask for the same one. */
-const forecastTarget = oncePerObject(({ namespace, policy }: PreviewTarget): Denial[] =>
+export const forecastTarget = oncePerObject(({ namespace, policy }: PreviewTarget): Denial[] =>
   forecast(namespace, { after: [policy] }),
 );
 

@@ -30,6 +30,10 @@ export interface Protection extends ClusterRequest {
   readonly converts: boolean;
   /** Set by `--ready-after`: the time for which a workload must have been monitored before it counts as ready. */
   readonly readyAfter?: ReadyAfter | undefined;
+  /** Set by `--enforce-entrypoints`: the namespaces in which the command may deny the entrypoint of a container. */
+  readonly enforcesEntrypoints?: readonly string[];
+  /** Set by `--enforce-privileged`: the namespaces in which the command may endanger a privileged DaemonSet. */
+  readonly enforcesPrivileged?: readonly string[];
   /** If set, the command prints the policies with this function instead of its usual report, and does not wait. */
   readonly show?: ((objects: readonly KubeObject[]) => void) | undefined;
 }
@@ -55,6 +59,8 @@ export interface PolicyWrite {
    * protect mode afterwards, and the write changes its mode, adds rules, or applies the policy to further pods.
    */
   readonly evidence: Evidence | undefined;
+  /** Whether the policy has enforced the same rules before. The way back after an emergency is never refused. */
+  readonly resumes?: boolean;
   /** The time since which the policy has had its present rules, in ms since 1970. It is Infinity for a new policy. */
   readonly rulesSinceMs: number;
   /** Whether the write adds rules that have not been monitored, or deletes the violations of the trial that did so. */
@@ -83,6 +89,8 @@ export interface Answers {
 export interface ProtectionDraft {
   /** The words after `protect` that select the policies, such as `cluster` or `namespace shop`. */
   readonly scope: readonly string[];
+  /** The options with which the command changes the rules or the selector, as words of a command line. */
+  readonly changes: readonly string[];
   /** The lines of the preview that do not depend on the user's answers. */
   readonly notes?: readonly Note[];
   readonly namespaces: readonly Namespace[];
@@ -91,7 +99,7 @@ export interface ProtectionDraft {
    * command adopts a trial that has `shells: Deny`.
    */
   readonly shellTargets: readonly PreviewTarget[] | undefined;
-  /** Returns the reason why the command must not begin to enforce rules on these workloads, if there is one. */
+  /** Returns a further reason why the command must not begin to enforce rules on these workloads, if there is one. */
   readonly findHarm?: (switched: readonly WorkloadCheck[]) => PluginError | undefined;
   readonly toWrites: (answers: Answers) => readonly PolicyWrite[];
   readonly describeNextSteps: (writes: readonly PolicyWrite[]) => readonly Prose[];

@@ -104,8 +104,6 @@ interface ClusterOptions {
   readonly namespaceSelector?: NamespaceSelector | undefined;
   /** Whether to add `initFiles: Allow` (`--init-files`). That rule denies nothing, so it needs no trial first. */
   readonly addsInitFiles?: boolean;
-  /** The namespaces whose privileged DaemonSets may be switched to protect mode untested (`--enforce-privileged`). */
-  readonly privileged?: readonly string[];
 }
 
 /**
@@ -122,7 +120,7 @@ export async function planClusterProtection(
 
 async function readDraft(
   connection: Connection,
-  { name, namespaceSelector, addsInitFiles = false, privileged = [] }: ClusterOptions,
+  { name, namespaceSelector, addsInitFiles = false }: ClusterOptions,
   protection: Protection,
 ): Promise<ProtectionDraft> {
   const { reader } = connection;
@@ -145,6 +143,7 @@ async function readDraft(
     const write = toBlindProtection(handle, existing, cause, (change) => awaitClusterPolicy(handle, change));
     return {
       scope,
+      changes: [],
       namespaces: [],
       shellTargets: undefined,
       toWrites: () => [write],
@@ -181,17 +180,14 @@ async function readDraft(
   let allowed = addsInitFiles ? INIT_FILES_EFFECT : undefined;
   if (existing === undefined) allowed = describeImageSettings(policy.spec.executables);
 
+  const { enforcesPrivileged: privileged = [] } = protection;
+  const changes = toWords(protection, namespaceSelector);
   const isStricter = edit.evidence !== undefined || covered.some((each) => before.get(each) !== previous);
   function withMark(object: KubeObject): KubeObject {
     if (policy.spec.mode === 'protect') return privileged.length > 0 ? withEnforcedMark(object) : object;
     return isStricter ? withoutEnforcedMark(object) : withMarkForPause(object);
   }
-  const enforcement = {
-    previous,
-    policy,
-    changes: toWords(protection, namespaceSelector),
-    accepted: privileged,
-  };
+  const enforcement = { previous, policy, changes, accepted: privileged };
   const resumes = previous !== undefined && isPaused(previous) && !isStricter;
   const findHarm: ProtectionDraft['findHarm'] = (switched) =>
     resumes ? undefined : findPrivilegedHarm(enforcement, switched);
@@ -213,6 +209,7 @@ async function readDraft(
       mode: policy.spec.mode,
       targets: toTargets(clusterPolicyOf(changed), namespaces),
       evidence: policy.spec.mode === 'protect' ? evidence : undefined,
+      resumes,
       rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf({ metadata: previous.metadata }),
       restartsEvidence: edit.restartsEvidence || losesEvidence,
       effects,
@@ -270,7 +267,7 @@ async function readDraft(
     ...platform,
     ...describeLost(lost),
   ];
-  return { scope, notes, namespaces, shellTargets, findHarm, toWrites, describeNextSteps };
+  return { scope, changes, notes, namespaces, shellTargets, findHarm, toWrites, describeNextSteps };
 }
 
 /** Returns the options with which the user has asked for stricter rules or for another selector. */

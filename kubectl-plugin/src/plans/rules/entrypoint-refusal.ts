@@ -17,14 +17,28 @@ import { PluginError } from '../../base/plugin-error.ts';
 import { findStartMs } from '../../forecast/workload-history.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
 import { forecastChanges } from '../denial-preview.ts';
+import { containerNames } from '../../cluster/workloads.ts';
+import { refOfProposal } from '../../model/namespace.ts';
 
 const INSIST = 'To switch to protect mode anyway, run the command with --yes.';
 
-/** Throws a PluginError if learning has observed a container of the proposal, but has not seen that container start. */
-export function refuseUnseenStart(title: string, proposal: WorkloadPolicyProposal): void {
-  const containers = listUnseenStarts(proposal.spec, proposal.status);
-  if (containers.length === 0) return;
+/**
+ * Throws a PluginError if learning has observed a container of the proposal, but has not seen that container start. A
+ * container that neither the workload's template nor one of its pods has any more does not count.
+ */
+export async function refuseUnseenStart(
+  client: ApiClient,
+  title: string,
+  proposal: WorkloadPolicyProposal,
+): Promise<void> {
   const { name, namespace } = proposal.metadata;
+  let containers = listUnseenStarts(proposal.spec, proposal.status);
+  if (containers.length === 0) return;
+  const listed = await readNamespace(client, namespace, PODS_AND_OBJECTS);
+  const { specs } = listed.workload(refOfProposal(proposal));
+  if (listed.forbidden.length === 0 && specs.length > 0)
+    containers = containers.filter((each) => specs.some((pod) => containerNames(pod).includes(each)));
+  if (containers.length === 0) return;
   const restart =
     proposalWorkload(proposal) === undefined ? 'create the pod again' : 'replace a pod of the workload';
   const advice = `To complete the proposal, ${restart}, and then promote again. Or begin in monitor mode with the command below, which reports the missing programs and denies nothing.`;
@@ -77,7 +91,7 @@ export async function findEntrypointHarm(
 }
 
 /** Says which containers could not start any more, for a refusal. */
-function describeStopped(denied: readonly Denial[]): string {
+export function describeStopped(denied: readonly Denial[]): string {
   const entrypoints = denied.map(
     ({ exec, workload }) => `${exec.executablePath} (container ${exec.containerName} of ${workload.title})`,
   );

@@ -25,6 +25,7 @@ import { awaitEdit } from '../exception-waits.ts';
 import { type Plan, reporting, saying, type Write } from '../plan.ts';
 import { describeUnknownDenials, warnOfChanges } from '../denial-preview.ts';
 import { clusterWords } from '../protect/namespace-policy.ts';
+import { withMarkForPause } from '../protect/privileged-refusal.ts';
 import { warnOfRecordings } from '../protect/recording.ts';
 import { previewRefusalsOf } from '../protect/refusal-preview.ts';
 import { findEntrypointHarm } from './entrypoint-refusal.ts';
@@ -42,8 +43,11 @@ export async function planMode(
 ): Promise<Plan> {
   const target = objectAt(connection, POLICIES, name);
   const title = container === undefined ? target.title : `container ${quote(container)} of ${target.title}`;
-  const change: Change =
-    container === undefined ? toMode(mode) : (policy) => withContainerMode(policy, container, mode);
+  const change: Change = (policy) => {
+    if (container !== undefined) return withContainerMode(policy, container, mode);
+    const isPause = mode === 'monitor' && uncheckedPolicy(policy).spec?.binding?.allPods === true;
+    return toMode(mode)(isPause ? withMarkForPause(policy) : policy);
+  };
   const current = await target.get();
   refuseManaged(current, mode);
   const notes: Note[] = Object.entries(uncheckedPolicy(current).spec?.rulesByContainer ?? {}).flatMap(
