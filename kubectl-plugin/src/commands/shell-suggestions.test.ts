@@ -452,11 +452,6 @@ describe('the arguments of the agents', () => {
     const scene = await createScene();
     const agent = componentPod('agent');
     scene.cluster.put(PODS, { ...agent, spec: { ...agent.spec, containers: [{ name: 'agent', args }] } });
-    for (const [name, image] of [
-      ['chat', 'node:24-slim'],
-      ['metrics', 'prom/node-exporter'],
-    ])
-      scene.cluster.put(PODS, { metadata: { name }, spec: { containers: [{ name: 'app', image }] } });
     return { ...scene, output: await scene.run('protect cluster --restrict --no-wait') };
   }
 
@@ -471,11 +466,6 @@ describe('the arguments of the agents', () => {
     const { run, follow, isRecording } = await preview(['--learn-commands']);
     await follow(END_RECORDING, await run('protect cluster --mode protect --no-wait'));
     expect(isRecording('web')).toBe(false);
-  });
-
-  it('decide whether the preview names the Node.js workloads', async () => {
-    expect((await preview([])).output).toMatch(/denialError=EACCES.*Node\.js:\n +Pod shop\/chat\n(?! )/);
-    expect((await preview(['--denial-error=EACCES'])).output).not.toContain('Node.js');
   });
 });
 

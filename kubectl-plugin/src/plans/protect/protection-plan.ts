@@ -73,7 +73,7 @@ export async function planDraft(
   const plan =
     draft.shellTargets === undefined
       ? await continueWith([])
-      : await suggestShellExceptions(connection, { targets: draft.shellTargets, isAccepted }, continueWith);
+      : suggestShellExceptions({ targets: draft.shellTargets, isAccepted }, continueWith);
   const unconverted = protection.converts ? draft.namespaces.flatMap(describeUnconverted) : [];
   return {
     ...plan,

@@ -6,13 +6,9 @@ import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers'
 import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { type VolumeMount, volumeMounts } from '../../model/pod-volumes.ts';
-import type { Note, Warning } from '../../base/terminal.ts';
+import type { Note } from '../../base/terminal.ts';
 import { isChrootIntoHost } from '../../model/spec-starts.ts';
 import type { Namespace } from '../../model/namespace.ts';
-
-/** Matches a path or an image name that ends in Node.js or a launcher of it, such as `/usr/bin/npm` or `node:22`. */
-const NODE_NAME =
-  /(?:^|\/)(?:node(?:js)?\d*(?:-debian\d+)?|npm|npx|yarn|pnpm|pm2(?:-runtime)?)(?:[:@][^/]*)?$/;
 
 /** A policy as it will be after a change, with the workloads of its namespace. */
 export interface PreviewTarget {
@@ -87,33 +83,4 @@ function findSharedVolumes(
   return volumeMounts(pod.spec)
     .filter((mount) => mount.isReadOnly && mount.hasOtherWriter && isTrusted(mount))
     .map(({ volume }) => volume);
-}
-
-/** Returns the workloads that seem to run Node.js, judging by their images, their commands and what was learned. */
-export function findNodeWorkloads({ activeWorkloads }: Namespace): string[] {
-  const titles: string[] = [];
-  for (const { title, specs, proposal } of activeWorkloads.filter(({ isExempt }) => !isExempt)) {
-    const containers = specs[0]?.spec?.containers ?? [];
-    const names = containers.flatMap(({ image = '', command = [] }) => [image, ...command.slice(0, 1)]);
-    for (const { executablePath, callers = [] } of proposal?.status?.observations ?? [])
-      names.push(executablePath, ...callers.map(({ caller }) => caller));
-    if (names.some((name) => NODE_NAME.test(name))) titles.push(title);
-  }
-  return titles;
-}
-
-/**
- * Warns that a denied shell can crash these Node.js workloads. Node.js throws an exception if an exec fails with the
- * default error `EPERM`, whereas it passes `EACCES` to the callback of `exec()`.
- */
-export function previewNodeErrors(titles: readonly string[]): Warning[] {
-  if (titles.length === 0) return [];
-  return [
-    {
-      warning:
-        'when a shell is denied with the default error EPERM, Node.js throws an exception, which can end the server. With EACCES, Node.js passes the error to the callback instead. To deny with EACCES, ' +
-        'set the chart value agent.denialError=EACCES. These workloads run Node.js:',
-      details: titles.map((title) => `  ${title}`),
-    },
-  ];
 }

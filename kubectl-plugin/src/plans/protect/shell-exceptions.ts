@@ -16,12 +16,10 @@ import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
 import { narrowestScope } from '../../evidence/narrow-scope.ts';
 import { indentLine } from '../../base/line.ts';
 import { confirm, type Note } from '../../base/terminal.ts';
-import { hasAgentArgument } from '../../cluster/components.ts';
-import type { Connection } from '../../cluster/connection.ts';
 import { counted } from '../../output/named.ts';
 import { workloadKeyOf } from '../../model/workload-rows.ts';
 import type { Plan } from '../plan.ts';
-import { findNodeWorkloads, previewNodeErrors, type PreviewTarget } from './protection-preview.ts';
+import type { PreviewTarget } from './protection-preview.ts';
 import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
 import { describeCovered, describeSuggestions } from '../../views/advice/shell-suggestions.ts';
@@ -61,17 +59,14 @@ interface UnseenWorkload {
  * Returns a plan that lists the applications that were seen to start a shell, and asks whether to write exceptions for
  * them. The plan then continues with `makePlan`, which receives the accepted exceptions.
  */
-export async function suggestShellExceptions(
-  { reader }: Connection,
+export function suggestShellExceptions(
   { targets, isAccepted }: SuggestionRequest,
   makePlan: (exceptions: readonly PolicyException[]) => Promise<Plan>,
-): Promise<Plan> {
-  const deniesWithEacces = await hasAgentArgument(reader, '--denial-error=EACCES');
+): Plan {
   const isMonitoring = targets.every(({ policy }) => policy.spec.mode === 'monitor');
   const offers: PlacedOffer[] = [];
   const ofPolicies: PlacedOffer[] = [];
   const unseen: UnseenWorkload[] = [];
-  const ofNode: string[] = [];
   for (const target of targets) {
     const { namespace } = target;
     const promoted = listPromoted(namespace.policies);
@@ -87,7 +82,6 @@ export async function suggestShellExceptions(
     for (const offer of toOffers(target, findLearned(namespace, promoted)).filter(isNew))
       ofPolicies.push({ ...offer, exception: undefined });
     unseen.push(...findUnseen(namespace, promoted));
-    ofNode.push(...findNodeWorkloads(namespace));
   }
 
   // Users paste the commands of a preview. So the rule that allows every shell command is shown only if the user has
@@ -108,7 +102,6 @@ export async function suggestShellExceptions(
     ...formatParagraphs(adviseOnRecording(steps.filter(isForCluster), PLACE)),
     ...describeUnseen(unseen, { isMonitoring }),
   );
-  if (!deniesWithEacces) notes.push(...previewNodeErrors(ofNode));
   const exceptions = offers.flatMap(({ exception }) => exception ?? []);
   return {
     notes,
