@@ -54,6 +54,44 @@ async function follow(cluster: FakeCluster, text: string) {
   return result;
 }
 
+describe('under a plain allow-list, whose violations do not say where a file comes from', () => {
+  function clusterOf(path: string, readOnly: boolean) {
+    const cluster = createFakeCluster();
+    const rules = { defaultRules: { executables: { allowed: ['/app/server'] } } };
+    put(cluster, 'images', [record(path, { action: 'monitor', reason: 'Unlisted' })], {
+      mode: 'monitor',
+      ...rules,
+    });
+    const volumeMounts = [{ name: 'data', mountPath: '/data', readOnly }];
+    cluster.put(PODS, {
+      metadata: { name: 'web-0' },
+      spec: { containers: [{ name: 'app', volumeMounts }], volumes: [{ name: 'data', emptyDir: {} }] },
+    });
+    return cluster;
+  }
+
+  it('a file on a writable volume is a possible attack for every command', async () => {
+    const cluster = clusterOf('/data/miner', false);
+    const { stderr } = await cluster.run('violations');
+    expect(stderr).toContain('/data/miner: the container may have written this file');
+    expect(stderr).not.toContain('policy allow images');
+    for (const options of ['', ' --id 0'])
+      expect((await cluster.run(`policy allow images --from-violations${options}`)).stderr).toContain(
+        'This may be an attack',
+      );
+  });
+
+  it.each([
+    ['/data/tool', true],
+    ['/app/tool', false],
+  ])('%s is not, if the volume has readOnly: %s', async (path, readOnly) => {
+    const cluster = clusterOf(path, readOnly);
+    const { stderr } = await cluster.run('violations');
+    expect(stderr).not.toContain('attack');
+    await follow(cluster, stderr);
+  });
+});
+
 describe.each<[string, object, object]>([
   ['/tmp/_MEI00000001vDWYU2/libz.so.1', LIBRARY, { allowedLibraries: ['/tmp/_MEI*/**'] }],
   ['/memfd:doublemapper', MEMFD, { memoryFiles: 'Allow' }],

@@ -46,6 +46,7 @@ import { adviseNow, findShellSuggestions, type ShellSuggestion } from '../advice
 import { fetchClusterPolicies } from '../forecast/listed-readiness.ts';
 import { adviseOnAllNamespaces } from '../views/advice/shared-entries.ts';
 import { findDeniedReleases } from '../model/release-history.ts';
+import { withVolumeStates } from '../model/volume-states.ts';
 
 /** The number of policies for which advice is printed. Those with the newest violations are chosen. */
 const MAX_ADVISED_POLICIES = 5;
@@ -88,7 +89,14 @@ export async function describeNextSteps(
   listing: Listing,
   countLines?: (lines: readonly Line[]) => number,
 ): Promise<Line[]> {
-  const groups = groupByPolicy(listing);
+  // Reading the pods of every namespace would slow down a long list, so only the policies that get advice are marked.
+  const groups = await Promise.all(
+    groupByPolicy(listing).map(async (group, index) =>
+      index < MAX_ADVISED_POLICIES
+        ? { ...group, ...(await withVolumeStates(client, group.policy.metadata.namespace, group)) }
+        : group,
+    ),
+  );
   const nowMs = clusterNowMs();
   const findings = groups.flatMap((group) => findSuspicions({ ...group, nowMs }, group.records));
   const full = await describeInFull(client, listing, groups, findings);

@@ -8,7 +8,12 @@ import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { expect, it, onTestFinished } from 'vitest';
-import { createClusterContents, violation, violationStatus } from '../../harness/plugin/cluster-contents.ts';
+import {
+  createClusterContents,
+  DEPLOYMENTS,
+  violation,
+  violationStatus,
+} from '../../harness/plugin/cluster-contents.ts';
 import { createUser, startUi } from '../../harness/plugin/ui-process.ts';
 import { patch } from './company-additions.ts';
 import { minutesAgo, useCluster } from './example-cluster.ts';
@@ -91,6 +96,34 @@ it('allows a program of the image, but no written file and no whole shell', asyn
   expect(await shop.get(WORKLOAD_POLICIES, 'cart')).toHaveProperty(
     'spec.rulesByContainer.app.executables.allowed',
     ['/usr/bin/date'],
+  );
+});
+
+it('does not allow a file on a writable volume under a plain allow-list', async () => {
+  const { shop, plane } = example();
+  await shop.deployment('files', { template: { [POLICY_LABEL]: 'files' } });
+  const volumeMounts = [{ name: 'data', mountPath: '/data' }];
+  const spec = {
+    containers: [{ name: 'app', image: 'example.invalid/app:1', volumeMounts }],
+    volumes: [{ name: 'data', emptyDir: {} }],
+  };
+  await patch(
+    plane.admin.client,
+    { resource: DEPLOYMENTS, namespace: 'shop', name: 'files' },
+    { spec: { template: { spec } } },
+  );
+  const denied = { action: 'protect', workloadKind: 'Deployment', workloadName: 'files' };
+  const status = violationStatus([violation(0, '/data/dropped', denied), violation(1, '/app/tool', denied)]);
+  await shop.policy('files', { app: [] }, { spec: { mode: 'protect' }, status });
+  const { see, press, expand, confirm } = await open('view=violations&namespace=shop&name=files');
+  const details = await expand('/data/dropped');
+  await see('The page does not allow this', details);
+  expect(await details.getByRole('button', { name: /^Allow/ }).isDisabled()).toBe(true);
+  await press('Allow', await expand('/app/tool'));
+  await confirm('Allow');
+  expect(await shop.get(WORKLOAD_POLICIES, 'files')).toHaveProperty(
+    'spec.rulesByContainer.app.executables.allowed',
+    ['/app/tool'],
   );
 });
 

@@ -174,8 +174,7 @@ async function resolveViolations(
   const isScopeGiven = (scope ?? workload) !== undefined;
   const { namespace } = policy.metadata;
   const stored = { records, policies: await listNeighbours(client, policy) };
-  const { records: known, policies } =
-    choice.place === '--from-violations' ? await withVolumeStates(client, namespace, stored) : stored;
+  const { records: known, policies } = await withVolumeStates(client, namespace, stored);
   const execs = isScopeGiven ? known : await withImageReasons(client, namespace, known);
   const steps = adviseNow(policy, policies, execs).filter((step) => !step.isAllowed);
   const outcomes = steps.map((step) => toOutcome(step, choice));

@@ -19,6 +19,7 @@ import { describeAbsentWorkload } from '../../forecast/absent-workloads.ts';
 import { StepListing } from '../../plans/steps/listed-steps.ts';
 import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
 import { STATES, type WorkloadRow, type WorkloadState } from '../../model/workload-row.ts';
+import { markVolumes } from '../../model/volume-states.ts';
 import { groupViolations } from './violation-groups.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { Namespace } from '../../model/namespace.ts';
@@ -104,7 +105,7 @@ export function toNamespaceModel(contents: Namespace, clusterPolicies: readonly 
       return checked;
     },
     violations: groupViolations(
-      policies.filter(isReadable),
+      policies.filter(isReadable).map((policy) => markVolumes(contents, policy)),
       contents.pods && new Map(pods.map((pod) => [pod.metadata.name, pod])),
     ),
     nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),
