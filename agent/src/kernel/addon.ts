@@ -181,6 +181,10 @@ function withMapHandles(options: LoadOptions) {
   };
 }
 
+function closedBy(close: () => void) {
+  return { close, [Symbol.dispose]: close };
+}
+
 function toMap(addon: Addon, { handle, ...description }: MapDescription): NativeMap {
   const map: NativeMap = {
     ...description,
@@ -195,7 +199,7 @@ function toMap(addon: Addon, { handle, ...description }: MapDescription): Native
     mmap: () => addon.mapMmap(handle),
     pin: (path) => addon.mapPin(handle, path),
     memoryBytes: () => addon.mapMemoryBytes(handle),
-    close: () => addon.mapClose(handle),
+    ...closedBy(() => addon.mapClose(handle)),
   };
   mapHandles.set(map, handle);
   return map;
@@ -206,7 +210,7 @@ function toLink(addon: Addon, { handle, id, programId }: LinkDescription): Nativ
     id,
     programId,
     pin: (path) => addon.linkPin(handle, path),
-    close: () => addon.linkClose(handle),
+    ...closedBy(() => addon.linkClose(handle)),
   };
 }
 
@@ -234,9 +238,9 @@ function toObject(addon: Addon, description: ObjectDescription): NativeObject {
   return {
     maps,
     programs,
-    close: () => {
+    ...closedBy(() => {
       for (const map of maps.values()) map.close();
       addon.objectClose(description.handle);
-    },
+    }),
   };
 }

@@ -26,13 +26,9 @@ export async function boundCgroups(
     const pins = pinDirectory(pinRoot, abi);
     const maps = (await listPins(pins))?.maps ?? [];
     if (!maps.includes(MAP)) continue;
-    const map = native.openPinnedMap(pins.map(MAP));
-    try {
-      if (map.keySize !== ID_BYTES) continue;
-      for (const [key] of pairsOf(await map.entries())) bound.set(readU64(key), 'bound');
-    } finally {
-      map.close();
-    }
+    using map = native.openPinnedMap(pins.map(MAP));
+    if (map.keySize !== ID_BYTES) continue;
+    for (const [key] of pairsOf(await map.entries())) bound.set(readU64(key), 'bound');
     // Next, find the containers whose start the previous agent rejected. Only the `containers` map shows that. Skip
     // maps of another ABI version, because this agent does not know their layout.
     if (abi !== ABI_VERSION || !maps.includes(CONTAINERS_MAP)) continue;
@@ -43,19 +39,15 @@ export async function boundCgroups(
 
 async function refusedCgroups(native: Native, pins: PinDirectory): Promise<readonly bigint[]> {
   const { offsets, size } = CONTAINER_LAYOUT;
-  const map = native.openPinnedMap(pins.map(CONTAINERS_MAP));
-  try {
-    if (map.valueSize !== size) return [];
-    const { values, count } = await map.entries();
-    const view = viewOf(values);
-    const refused: bigint[] = [];
-    for (let at = 0; at < count * size; at += size) {
-      const cgroup = view.getBigUint64(at + offsets.cgroup, true);
-      const flags = view.getUint32(at + offsets.flags, true);
-      if (cgroup !== 0n && (flags & ContainerFlag.CONTAINER_REFUSED) !== 0) refused.push(cgroup);
-    }
-    return refused;
-  } finally {
-    map.close();
+  using map = native.openPinnedMap(pins.map(CONTAINERS_MAP));
+  if (map.valueSize !== size) return [];
+  const { values, count } = await map.entries();
+  const view = viewOf(values);
+  const refused: bigint[] = [];
+  for (let at = 0; at < count * size; at += size) {
+    const cgroup = view.getBigUint64(at + offsets.cgroup, true);
+    const flags = view.getUint32(at + offsets.flags, true);
+    if (cgroup !== 0n && (flags & ContainerFlag.CONTAINER_REFUSED) !== 0) refused.push(cgroup);
   }
+  return refused;
 }

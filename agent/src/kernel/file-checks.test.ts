@@ -39,6 +39,7 @@ async function createNode() {
             maps: new Map(),
             programs: new Map(names.map((name) => [name, toProgram(name)])),
             close: ignore,
+            [Symbol.dispose]: ignore,
           }),
       });
       fileChecks.start(pins);

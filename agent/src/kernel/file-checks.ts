@@ -261,19 +261,15 @@ class AttachedFileChecks implements OwnedFileChecks {
    */
   async #attachPrograms(programs: ReadonlyMap<string, string>, pins: PinDirectory): Promise<void> {
     if (programs.size === 0) return;
-    const object = await this.#parts.load([...programs.values()]);
-    try {
-      for (const [pin, name] of programs) {
-        const program = object.programs.get(name);
-        if (program === undefined) throw new Error(`the kernel object has no program ${name}`);
-        for (const path of [pins.replacingLink(pin), pins.program(pin)]) await rm(path, { force: true });
-        program.pin(pins.program(pin));
-        await program.attachPinned(pins.replacingLink(pin));
-      }
-      for (const pin of programs.keys()) await rename(pins.replacingLink(pin), pins.link(pin));
-    } finally {
-      object.close();
+    using object = await this.#parts.load([...programs.values()]);
+    for (const [pin, name] of programs) {
+      const program = object.programs.get(name);
+      if (program === undefined) throw new Error(`the kernel object has no program ${name}`);
+      for (const path of [pins.replacingLink(pin), pins.program(pin)]) await rm(path, { force: true });
+      program.pin(pins.program(pin));
+      await program.attachPinned(pins.replacingLink(pin));
     }
+    for (const pin of programs.keys()) await rename(pins.replacingLink(pin), pins.link(pin));
   }
 }
 

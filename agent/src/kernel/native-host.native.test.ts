@@ -6,16 +6,16 @@ import { execFileSync } from 'node:child_process';
 import { afterAll, describe, expect, test } from 'vitest';
 
 import { loadNative } from './addon.ts';
-import { isCgroup2 } from './load/node-facts.ts';
 import { mountBpfFs, thrownBy } from '../testing/native-test-objects.ts';
 
+const CGROUP2_MAGIC = 0x63677270;
 const native = loadNative();
 const directory = mkdtempSync(join(tmpdir(), 'enforcer-host-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 
 const cgroup2 = ['/sys/fs/cgroup', '/sys/fs/cgroup/unified'].find((path) => {
   try {
-    return isCgroup2(native.filesystemType(path).magic);
+    return native.filesystemType(path).magic === CGROUP2_MAGIC;
   } catch {
     return false;
   }

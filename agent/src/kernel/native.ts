@@ -21,7 +21,7 @@ export interface MapEntries {
  * A BPF map. Its methods throw a RangeError for a key or value of the wrong size. After `close()`, new operations fail
  * with EBADF, while running operations still complete.
  */
-export interface NativeMap {
+export interface NativeMap extends Disposable {
   /** The name of the map. For a map that was opened from a pin, the kernel has cut the name to 15 bytes. */
   readonly name: string;
   readonly type: number;
@@ -70,7 +70,7 @@ export interface NativeMap {
  * The attachment of a BPF program to a hook. The program stays attached until the link is both closed and unpinned.
  * Garbage collection never detaches it.
  */
-export interface NativeLink {
+export interface NativeLink extends Disposable {
   readonly id: number;
   readonly programId: number;
   pin(path: string): void;
@@ -127,7 +127,7 @@ export interface LoadOptions {
   readonly reuseMaps?: Readonly<Record<string, NativeMap>>;
 }
 
-export interface NativeObject {
+export interface NativeObject extends Disposable {
   readonly maps: ReadonlyMap<string, NativeMap>;
   readonly programs: ReadonlyMap<string, NativeProgram>;
   /** Closes the programs and maps. Programs that are attached stay attached. Closing twice is harmless. */

@@ -33,14 +33,11 @@ export function attachableNative(native: Native): AttachableNative {
       name,
       programOf(name, object),
     ]);
-    return {
-      maps: real.maps,
-      programs: new Map(programs),
-      close() {
-        real.close();
-        for (const { object } of stands) object.close();
-      },
+    const close = (): void => {
+      real.close();
+      for (const { object } of stands) object.close();
     };
+    return { maps: real.maps, programs: new Map(programs), close, [Symbol.dispose]: close };
   }
 
   function standIn(): NativeObject {

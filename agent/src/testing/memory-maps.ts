@@ -162,6 +162,7 @@ function createMemoryMap(
     },
     memoryBytes: () => maxEntries * (keySize + valueSize),
     close: () => undefined,
+    [Symbol.dispose]: () => undefined,
   };
   stores.set(map, store);
   return map;

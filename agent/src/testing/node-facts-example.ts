@@ -19,8 +19,6 @@ export const EXAMPLE_FACTS: NodeFacts = {
   returnProbe: { works: true },
   lsmReentry: true,
   bpfFsMagic: 0xcafe4a11,
-  cgroupMagic: 0x63677270,
-  unifiedCgroupMagic: undefined,
   schedPreempt: 'none (voluntary) full',
   ftraceSwitch: '1',
   commandLine: 'root=/dev/vda1 quiet',

@@ -108,7 +108,7 @@ function watched(onAttach: () => void): Native {
           },
         },
       ]);
-      return { maps: object.maps, programs: new Map(programs), close: () => object.close() };
+      return { ...object, programs: new Map(programs) };
     },
   };
 }

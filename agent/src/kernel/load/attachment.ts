@@ -73,8 +73,7 @@ export function isBpfLsmActive(facts: Pick<NodeFacts, 'lsmList' | 'lsmCalled'>):
 
 /** Returns whether this kernel skips an LSM program while another task is preempted inside it on the same CPU. */
 function skipsLsmPrograms({ release, lsmReentry }: AttachmentFacts): boolean {
-  const version = parseKernelVersion(release);
-  return !lsmReentry && (version === undefined || !isAtLeast(version, 6, 2));
+  return !lsmReentry && !isAtLeast(parseKernelVersion(release), 6, 2);
 }
 
 /**
@@ -113,7 +112,7 @@ export function chooseAttachment(facts: AttachmentFacts, forced?: AttachmentKind
       programs: ['check_fmod_ret'],
       reason: `${withoutStop(instead)}; this kernel does not preempt (${preemption}), so the eBPF program is never skipped.`,
     };
-  if (version === undefined || !isAtLeast(version, 5, 12))
+  if (!isAtLeast(version, 5, 12))
     return {
       problem:
         `Kernel ${facts.release} preempts tasks inside the kernel and is older than 5.12. ` +
@@ -153,8 +152,7 @@ export function withSkipCause(copies: Attachment, skipCause: SkipCause, problem?
 
 /** Returns why the LSM program does not work on this node, with the remedy, or undefined if it works. */
 function whyNotLsm(facts: AttachmentFacts): string | undefined {
-  const version = parseKernelVersion(facts.release);
-  if (version === undefined || !isAtLeast(version, 5, 12))
+  if (!isAtLeast(parseKernelVersion(facts.release), 5, 12))
     return `kernel ${facts.release} is older than 5.12, which the eBPF program needs for atomic operations on the LSM hook.`;
   if (facts.lsmList === undefined && !facts.lsmCalled)
     return (
@@ -208,9 +206,8 @@ function withLsm(facts: AttachmentFacts): string | undefined {
  * undefined for Linux 7.0 and later, where it cannot be turned off.
  */
 function withoutPreemption(facts: AttachmentFacts): string | undefined {
-  const version = parseKernelVersion(facts.release);
   const offers = facts.schedPreempt?.includes('voluntary') ?? obeysBootOption(facts);
-  if (version !== undefined && isAtLeast(version, 7, 0)) return undefined;
+  if (isAtLeast(parseKernelVersion(facts.release), 7, 0)) return undefined;
   return offers ? 'boot with preempt=voluntary' : 'use a kernel that is built without preemption';
 }
 

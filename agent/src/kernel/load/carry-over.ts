@@ -48,61 +48,46 @@ const U32_BYTES = 4;
 
 /**
  * Opens the maps that the previous agent pinned, even if they have another capacity or ABI version. Throws if a
- * required map is missing or has an unknown layout.
+ * required map is missing or has an unknown layout. The maps are added to `opened`, which closes them.
  */
 export async function openPinnedBindings(
   native: Pick<Native, 'openPinnedMap'>,
   pins: PinDirectory,
-): Promise<{ readonly maps: BindingMaps; readonly close: () => void }> {
+  opened: DisposableStack,
+): Promise<BindingMaps> {
   const names = (await listPins(pins))?.maps ?? [];
-  const opened: NativeMap[] = [];
-  const open = (name: string): NativeMap => {
-    const map = native.openPinnedMap(pins.map(name));
-    opened.push(map);
-    return map;
-  };
+  const open = (name: string): NativeMap => opened.use(native.openPinnedMap(pins.map(name)));
   const openSized = (name: string, keySize: number, valueBytesMin: number): NativeMap => {
     const map = open(name);
     if (map.keySize !== keySize || map.valueSize < valueBytesMin)
       throw new Error(`map ${name} of ABI ${pins.abi} has a layout that this agent does not know`);
     return map;
   };
-  const close = (): void => {
-    for (const map of opened) map.close();
+  return {
+    settings: openSized('settings', U32_BYTES, SETTINGS_LAYOUT.offsets.override + U32_BYTES),
+    cgroups: openSized('cgroups', 8, U32_BYTES),
+    mountNamespaces: openSized('mount_namespaces', U32_BYTES, U32_BYTES),
+    containers: openSized('containers', U32_BYTES, CONTAINER_LAYOUT.offsets.init_pid + U32_BYTES),
+    containerCounters: openSized('container_counters', U32_BYTES, 0),
+    policies: openSized('policies', U32_BYTES, 8),
+    ...(names.includes('container_extensions') && {
+      containerExtensions: openSized('container_extensions', U32_BYTES, CONTAINER_EXTENSION_LAYOUT.size),
+    }),
+    ...(names.includes('init_volumes') && {
+      initVolumes: openSized('init_volumes', U32_BYTES, INIT_VOLUMES_LAYOUT.size),
+    }),
+    ...(names.includes('monitor_windows') && {
+      monitorWindows: openSized('monitor_windows', U32_BYTES, 8),
+    }),
+    ...(names.includes('pattern_hints') && { patternHints: open('pattern_hints') }),
+    ...(names.includes('shell_tables') && {
+      shellTables: openSized('shell_tables', BLOCK_KEY_LAYOUT.size, BLOCK_BYTES),
+    }),
+    allowed: names
+      .filter((name) => name.startsWith(ALLOWED_TABLE_PREFIX))
+      .map((name) => open(name))
+      .map((map) => ({ keyBytes: map.keySize, map })),
   };
-  try {
-    return {
-      maps: {
-        settings: openSized('settings', U32_BYTES, SETTINGS_LAYOUT.offsets.override + U32_BYTES),
-        cgroups: openSized('cgroups', 8, U32_BYTES),
-        mountNamespaces: openSized('mount_namespaces', U32_BYTES, U32_BYTES),
-        containers: openSized('containers', U32_BYTES, CONTAINER_LAYOUT.offsets.init_pid + U32_BYTES),
-        containerCounters: openSized('container_counters', U32_BYTES, 0),
-        policies: openSized('policies', U32_BYTES, 8),
-        ...(names.includes('container_extensions') && {
-          containerExtensions: openSized('container_extensions', U32_BYTES, CONTAINER_EXTENSION_LAYOUT.size),
-        }),
-        ...(names.includes('init_volumes') && {
-          initVolumes: openSized('init_volumes', U32_BYTES, INIT_VOLUMES_LAYOUT.size),
-        }),
-        ...(names.includes('monitor_windows') && {
-          monitorWindows: openSized('monitor_windows', U32_BYTES, 8),
-        }),
-        ...(names.includes('pattern_hints') && { patternHints: open('pattern_hints') }),
-        ...(names.includes('shell_tables') && {
-          shellTables: openSized('shell_tables', BLOCK_KEY_LAYOUT.size, BLOCK_BYTES),
-        }),
-        allowed: names
-          .filter((name) => name.startsWith(ALLOWED_TABLE_PREFIX))
-          .map((name) => open(name))
-          .map((map) => ({ keyBytes: map.keySize, map })),
-      },
-      close,
-    };
-  } catch (error) {
-    close();
-    throw error;
-  }
 }
 
 /**

@@ -14,6 +14,8 @@ export function parseKernelVersion(release: string): KernelVersion | undefined {
     : { major: Number(major), minor: Number(minor) };
 }
 
-export function isAtLeast(version: KernelVersion, major: number, minor: number): boolean {
+/** Returns false if the version is not known. */
+export function isAtLeast(version: KernelVersion | undefined, major: number, minor: number): boolean {
+  if (version === undefined) return false;
   return version.major > major || (version.major === major && version.minor >= minor);
 }

@@ -82,10 +82,6 @@ function withSettings<T>(
   pinRoot: string,
   action: (settings: ReturnType<typeof createNodeSettings>) => T,
 ): T {
-  const map = native.openPinnedMap(pinDirectory(pinRoot, ABI_VERSION).map('settings'));
-  try {
-    return action(createNodeSettings(map));
-  } finally {
-    map.close();
-  }
+  using map = native.openPinnedMap(pinDirectory(pinRoot, ABI_VERSION).map('settings'));
+  return action(createNodeSettings(map));
 }

@@ -16,20 +16,17 @@ test('gathers the facts of this node and leaks no descriptor', () => {
   expect(readdirSync('/proc/self/fd').length).toBe(before);
   expect(facts).toMatchObject({ release: release(), kernelBtf: true, ringBuffer: { works: true } });
   expect(facts.effectiveCapabilities).toMatch(/^[0-9a-f]{16}$/);
-  expect(facts.cgroupMagic).toBeGreaterThan(0);
   expect(facts.commandLine).not.toBe('');
 });
 
-test('reads the given mount points', () => {
+test('reads the given mount point', () => {
   const bpfFs = mountBpfFs();
   try {
     const facts = gatherNodeFacts(native, {
       objectPath: PROBE_OBJECT,
       bpfFs: bpfFs.path,
-      cgroupFs: '/nowhere',
     });
     expect(isBpfFs(facts.bpfFsMagic)).toBe(true);
-    expect([facts.cgroupMagic, facts.unifiedCgroupMagic]).toEqual([undefined, undefined]);
   } finally {
     bpfFs.remove();
   }

@@ -2,17 +2,25 @@ import { readFileSync, statSync } from 'node:fs';
 import { arch, release, version } from 'node:os';
 import { gunzipSync } from 'node:zlib';
 
-import { isNativeError, type Native, type NativeLink } from '../native.ts';
+import { isNativeError, type Native } from '../native.ts';
 import { isAtLeast, parseKernelVersion } from './kernel-version.ts';
 import { FTRACE_SWITCH } from './self-test.ts';
 
 export const BPF_FS = '/sys/fs/bpf';
-const CGROUP2_MAGIC = 0x63677270;
 const BPF_FS_MAGIC = 0xcafe4a11;
 const MAP_TYPE_HASH = 1;
 const MAP_TYPE_RINGBUF = 27;
 const NO_PREALLOC = 1;
 const LARGE_KEY_BYTES = 4100;
+const RING_BUFFER = { name: 'probe', type: MAP_TYPE_RINGBUF, keySize: 0, valueSize: 0, maxEntries: 65536 };
+const MAP_WITH_LARGE_KEYS = {
+  name: 'probe',
+  type: MAP_TYPE_HASH,
+  keySize: LARGE_KEY_BYTES,
+  valueSize: 4,
+  maxEntries: 1,
+  flags: NO_PREALLOC,
+};
 
 /**
  * The name of a kernel function that was added with the fix that keeps the kernel from skipping LSM programs under
@@ -67,12 +75,8 @@ export interface NodeFacts {
    * Linux 6.2, or a backport.
    */
   readonly lsmReentry: boolean;
-  /**
-   * The `statfs` magic number of /sys/fs/bpf. The next two fields are for /sys/fs/cgroup and /sys/fs/cgroup/unified.
-   */
+  /** The `statfs` magic number of /sys/fs/bpf. */
   readonly bpfFsMagic: number | undefined;
-  readonly cgroupMagic: number | undefined;
-  readonly unifiedCgroupMagic: number | undefined;
   /** The content of /sys/kernel/debug/sched/preempt, such as `none (voluntary) full`. */
   readonly schedPreempt: string | undefined;
   /** The content of /proc/sys/kernel/ftrace_enabled. If it is `0`, the kernel does not call the attached programs. */
@@ -87,16 +91,14 @@ export interface FactSources {
   /** The path of the object file that was compiled from bpf/probe.bpf.c. */
   readonly objectPath: string;
   readonly bpfFs?: string;
-  readonly cgroupFs?: string;
 }
 
 /** Returns whether a `statfs` magic number is that of the BPF file system. */
 export const isBpfFs = (magic: number | undefined): boolean => magic === BPF_FS_MAGIC;
-export const isCgroup2 = (magic: number | undefined): boolean => magic === CGROUP2_MAGIC;
 
 /** Reads the kernel's configuration and tries out its BPF features. No test program or map stays loaded. */
 export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts {
-  const { objectPath, bpfFs = BPF_FS, cgroupFs = '/sys/fs/cgroup' } = sources;
+  const { objectPath, bpfFs = BPF_FS } = sources;
   const lsmList = readText('/sys/kernel/security/lsm');
   const lsmProgram = attempt(() => tryProgram(native, objectPath, 'probe_lsm'));
   let fmodRetProgram: Attempt | undefined;
@@ -113,8 +115,8 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
     lockdown: readText('/sys/kernel/security/lockdown'),
     lsmList,
     lsmCalled: lsmList === undefined && tryCall(native, objectPath, ['probe_lsm_call']).works,
-    ringBuffer: attempt(() => tryMap(native, MAP_TYPE_RINGBUF, 0, 0, 65536, 0)),
-    largeKeys: attempt(() => tryMap(native, MAP_TYPE_HASH, LARGE_KEY_BYTES, 4, 1, NO_PREALLOC)),
+    ringBuffer: attempt(() => native.createMap(RING_BUFFER).close()),
+    largeKeys: attempt(() => native.createMap(MAP_WITH_LARGE_KEYS).close()),
     lsmProgram,
     get fmodRetProgram() {
       return (fmodRetProgram ??= attempt(() => tryProgram(native, objectPath, 'probe_fmod_ret')));
@@ -124,8 +126,6 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
     },
     lsmReentry: hasLsmReentry(native),
     bpfFsMagic: magicOf(native, bpfFs),
-    cgroupMagic: magicOf(native, cgroupFs),
-    unifiedCgroupMagic: magicOf(native, `${cgroupFs}/unified`),
     schedPreempt: readText('/sys/kernel/debug/sched/preempt'),
     ftraceSwitch: readText(FTRACE_SWITCH),
     commandLine: readText('/proc/cmdline'),
@@ -139,9 +139,8 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
  * Some BTF omits static functions, so the slower /proc/kallsyms is searched next.
  */
 function hasLsmReentry(native: Native): boolean {
-  const kernel = parseKernelVersion(release());
   return (
-    (kernel !== undefined && isAtLeast(kernel, 6, 2)) ||
+    isAtLeast(parseKernelVersion(release()), 6, 2) ||
     native.kernelHasFunction(REENTRY_FUNCTION) ||
     (readText('/proc/kallsyms')?.includes(` ${REENTRY_FUNCTION}\n`) ?? false)
   );
@@ -157,41 +156,21 @@ function attempt(action: () => void): Attempt {
   }
 }
 
-function tryMap(
-  native: Native,
-  type: number,
-  keySize: number,
-  valueSize: number,
-  maxEntries: number,
-  flags: number,
-): void {
-  native.createMap({ name: 'probe', type, keySize, valueSize, maxEntries, flags }).close();
-}
-
 function tryProgram(native: Native, objectPath: string, name: string): void {
-  const object = native.load(objectPath, { programs: [name] });
-  try {
-    object.programs.get(name)?.attach().close();
-  } finally {
-    object.close();
-  }
+  using object = native.load(objectPath, { programs: [name] });
+  object.programs.get(name)?.attach().close();
 }
 
 /** Attaches test programs that record the opening of a file, and returns whether the kernel then calls them. */
 function tryCall(native: Native, objectPath: string, programs: readonly string[]): Attempt {
   let called: Attempt = { works: false, code: NOT_CALLED, message: 'the kernel did not call a test program' };
   const attached = attempt(() => {
-    const object = native.load(objectPath, { programs });
-    const links: NativeLink[] = [];
-    try {
-      for (const program of object.programs.values()) links.push(program.attach());
-      readText('/proc/cmdline');
-      if (object.maps.get('called')?.lookup(new Uint8Array(4))?.some(Boolean) === true)
-        called = { works: true };
-    } finally {
-      for (const link of links) link.close();
-      object.close();
-    }
+    using object = native.load(objectPath, { programs });
+    using links = new DisposableStack();
+    for (const program of object.programs.values()) links.use(program.attach());
+    readText('/proc/cmdline');
+    if (object.maps.get('called')?.lookup(new Uint8Array(4))?.some(Boolean) === true)
+      called = { works: true };
   });
   return attached.works ? called : attached;
 }

@@ -161,12 +161,8 @@ function createReturnProbes(
     async attachCopies(problem) {
       const plan = { ...probedPlan, programs: fallback.programs };
       const build = buildDigest(await readFile(options.objectPath), plan, options.kernelRelease);
-      const object = await load(options, plan, maps);
-      try {
-        await replaceLinks(live, object, plan.programs, build);
-      } finally {
-        object.close();
-      }
+      using object = await load(options, plan, maps);
+      await replaceLinks(live, object, plan.programs, build);
       const attachment = withSkipCause(fallback, 'probes_failed', problem);
       const described = describeAttachment({ ...options, attachment }, plan, 'replaced');
       logAttachment(options.log, described);
@@ -273,22 +269,18 @@ async function loadWithMarksOf(
 ): Promise<NativeObject> {
   if (replaced === undefined || (await listPins(replaced))?.maps.includes(MARKS) !== true)
     return await load(options, plan);
-  const marks = options.native.openPinnedMap(replaced.map(MARKS));
-  try {
-    const made = createMaps(options, plan);
-    const wanted = made.maps.get(MARKS);
-    const isUsable = wanted !== undefined && isSameDefinition(marks, wanted);
-    made.close();
-    if (isUsable) return await load(options, plan, new Map([[MARKS, marks]]));
-    options.countFailure('carry_over');
-    options.log.warn(
-      { pins: replaced.path },
-      `map ${MARKS} has another size or type; running probes and sessions of kubectl exec lose their shells`,
-    );
-    return await load(options, plan);
-  } finally {
-    marks.close();
-  }
+  using marks = options.native.openPinnedMap(replaced.map(MARKS));
+  const made = createMaps(options, plan);
+  const wanted = made.maps.get(MARKS);
+  const isUsable = wanted !== undefined && isSameDefinition(marks, wanted);
+  made.close();
+  if (isUsable) return await load(options, plan, new Map([[MARKS, marks]]));
+  options.countFailure('carry_over');
+  options.log.warn(
+    { pins: replaced.path },
+    `map ${MARKS} has another size or type; running probes and sessions of kubectl exec lose their shells`,
+  );
+  return await load(options, plan);
 }
 
 /**
@@ -329,19 +321,16 @@ async function carryOver(
   target: KernelMaps,
 ): Promise<boolean> {
   try {
-    const pinned = await openPinnedBindings(native, replaced);
-    try {
-      const { carried, left } = await carryOverBindings(pinned.maps, target);
-      log.info({ pins: replaced.path, containers: carried }, 'carried bound containers over into new maps');
-      if (left === 0) return true;
-      countFailure('carry_over');
-      log.warn(
-        { pins: replaced.path, containers: left },
-        'the allow-lists of some containers do not fit into the new maps; start the agent with a higher --capacity',
-      );
-    } finally {
-      pinned.close();
-    }
+    using opened = new DisposableStack();
+    const pinned = await openPinnedBindings(native, replaced, opened);
+    const { carried, left } = await carryOverBindings(pinned, target);
+    log.info({ pins: replaced.path, containers: carried }, 'carried bound containers over into new maps');
+    if (left === 0) return true;
+    countFailure('carry_over');
+    log.warn(
+      { pins: replaced.path, containers: left },
+      'the allow-lists of some containers do not fit into the new maps; start the agent with a higher --capacity',
+    );
   } catch (error) {
     countFailure('carry_over');
     log.error(
@@ -433,7 +422,7 @@ function openMatchingMaps(
   const { native, log } = options;
   const opened = new Map<string, NativeMap>();
   let why: string | undefined;
-  const made = createMaps(options, plan);
+  using made = createMaps(options, plan);
   try {
     for (const [name, map] of createSharedMaps(made)) {
       const isAdded = OPTIONAL_MAPS.has(name) && !names.includes(name);
@@ -447,8 +436,6 @@ function openMatchingMaps(
   } catch (error) {
     for (const map of opened.values()) map.close();
     throw error;
-  } finally {
-    made.close();
   }
   if (why === undefined) return opened;
   for (const map of opened.values()) map.close();

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 
 import { EXAMPLE_FACTS, refused } from '../../testing/node-facts-example.ts';
 import type { NodeFacts } from './node-facts.ts';
-import { cgroupLayoutOf, assessNode, type Finding } from './probe.ts';
+import { assessNode, type Finding } from './probe.ts';
 
 function finding(name: Finding['name'], change: Partial<NodeFacts>): Finding {
   const found = assessNode({ ...EXAMPLE_FACTS, ...change }).findings.find((each) => each.name === name);
@@ -13,7 +13,7 @@ function finding(name: Finding['name'], change: Partial<NodeFacts>): Finding {
 test('a supported node passes every check', () => {
   const report = assessNode(EXAMPLE_FACTS);
   expect(report.findings.map(({ state }) => state)).toEqual(Array(9).fill('ok'));
-  expect(report).toMatchObject({ usable: true, preemption: 'voluntary', cgroups: 'v2', largeKeys: true });
+  expect(report).toMatchObject({ usable: true, largeKeys: true });
 });
 
 describe('each missing requirement makes the node unusable and has a remedy', () => {
@@ -90,12 +90,4 @@ test('lockdown=confidentiality is named as what it is, whatever errors come of i
 test('lockdown integrity, and a kernel without lockdown, are fine', () => {
   expect(finding('lockdown', { lockdown: 'none [integrity] confidentiality' }).state).toBe('ok');
   expect(finding('lockdown', { lockdown: undefined }).state).toBe('ok');
-});
-
-test('the cgroup layout follows from the two file systems', () => {
-  const [cgroup2, tmpfs] = [0x63677270, 0x01021994];
-  expect(cgroupLayoutOf({ cgroupMagic: cgroup2, unifiedCgroupMagic: undefined })).toBe('v2');
-  expect(cgroupLayoutOf({ cgroupMagic: tmpfs, unifiedCgroupMagic: cgroup2 })).toBe('hybrid');
-  expect(cgroupLayoutOf({ cgroupMagic: tmpfs, unifiedCgroupMagic: undefined })).toBe('v1');
-  expect(cgroupLayoutOf({ cgroupMagic: undefined, unifiedCgroupMagic: undefined })).toBe('v1');
 });

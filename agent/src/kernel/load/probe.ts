@@ -5,18 +5,15 @@ import {
   type AttachmentKind,
   type NoAttachment,
 } from './attachment.ts';
-import { isAtLeast, parseKernelVersion, type KernelVersion } from './kernel-version.ts';
+import { isAtLeast, parseKernelVersion } from './kernel-version.ts';
 import type { Native } from '../native.ts';
-import { gatherNodeFacts, isBpfFs, isCgroup2, type FactSources, type NodeFacts } from './node-facts.ts';
+import { gatherNodeFacts, isBpfFs, type FactSources, type NodeFacts } from './node-facts.ts';
 import { describeNotCalled } from './self-test.ts';
-import { preemptionOf, type Preemption } from './preemption.ts';
 
 const OLDEST_KERNEL = { major: 5, minor: 10 } as const;
 const CAP_SYS_ADMIN = 21n;
 /** The capabilities, with their bit numbers, that a process without CAP_SYS_ADMIN needs in order to use BPF. */
 const BPF_CAPABILITIES = { CAP_BPF: 39n, CAP_PERFMON: 38n } as const;
-
-export type CgroupLayout = 'v2' | 'hybrid' | 'v1';
 
 /** The result of checking one requirement of the node, such as the kernel version. */
 export interface Finding {
@@ -45,9 +42,6 @@ export interface NodeReport {
   readonly findings: readonly Finding[];
   /** Whether the agent can run on this node, which it can if no finding has the state `missing`. */
   readonly usable: boolean;
-  readonly kernel: KernelVersion | undefined;
-  readonly preemption: Preemption;
-  readonly cgroups: CgroupLayout;
   /** Whether allow-list keys may have more than 512 bytes, so that paths of up to 4,095 bytes fit. */
   readonly largeKeys: boolean;
   readonly attachment: Attachment | NoAttachment;
@@ -75,18 +69,9 @@ export function assessNode(facts: NodeFacts, forced?: AttachmentKind): NodeRepor
     facts,
     findings,
     usable: findings.every(({ state }) => state !== 'missing'),
-    kernel: parseKernelVersion(facts.release),
-    preemption: preemptionOf(facts),
-    cgroups: cgroupLayoutOf(facts),
     largeKeys: facts.largeKeys.works,
     attachment,
   };
-}
-
-/** Returns the node's cgroup layout. `hybrid` has the v1 controllers, and a v2 tree in /sys/fs/cgroup/unified. */
-export function cgroupLayoutOf(facts: Pick<NodeFacts, 'cgroupMagic' | 'unifiedCgroupMagic'>): CgroupLayout {
-  if (isCgroup2(facts.cgroupMagic)) return 'v2';
-  return isCgroup2(facts.unifiedCgroupMagic) ? 'hybrid' : 'v1';
 }
 
 function judgeKernel({ release }: NodeFacts): Finding {

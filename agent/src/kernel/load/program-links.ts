@@ -53,10 +53,6 @@ async function attachAndPin(object: NativeObject, name: string, directory: PinDi
     await program.attachPinned(directory.replacingLink(name));
     return;
   }
-  const link = program.attach();
-  try {
-    link.pin(directory.replacingLink(name));
-  } finally {
-    link.close();
-  }
+  using link = program.attach();
+  link.pin(directory.replacingLink(name));
 }
