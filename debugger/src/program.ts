@@ -37,44 +37,39 @@ export async function runDebugger(
       writeError(`the certificate is invalid; the previous one stays in use: ${describeError(error)}`),
   });
   await certificates.start();
-  try {
-    const access = await createClusterAccess(options);
-    try {
-      const { client, namespace } = access;
-      const parts: ComparisonOptions = {
-        client,
+  await using started = new AsyncDisposableStack();
+  started.defer(() => certificates.stop());
+  const access = await createClusterAccess(options);
+  started.defer(() => access.close());
+  const { client, namespace } = access;
+  const parts: ComparisonOptions = {
+    client,
+    namespace,
+    signal,
+    selector: agentSelector,
+    placement: options.agentPlacement,
+    connect: ({ address, name }) =>
+      createAgentClient({
+        address,
+        port: grpcPort,
+        podName: name,
         namespace,
-        signal,
-        selector: agentSelector,
-        placement: options.agentPlacement,
-        connect: ({ address, name }) =>
-          createAgentClient({
-            address,
-            port: grpcPort,
-            podName: name,
-            namespace,
-            certificates,
-            serverName: agentServerName,
-          }),
-      };
-      if (once) {
-        const report = await compareCluster(parts);
-        write(format(report));
-        return isAligned(report) ? 0 : EXIT_DIFFERENCES;
-      }
-      while (!signal.aborted) {
-        await compareCluster(parts)
-          .then((report) => write(format(report)))
-          .catch((error: unknown) => {
-            if (!signal.aborted) writeError(`comparison failed; will retry: ${describeError(error)}`);
-          });
-        await sleep(intervalMs, undefined, { signal }).catch(() => undefined);
-      }
-      return 0;
-    } finally {
-      await access.close();
-    }
-  } finally {
-    certificates.stop();
+        certificates,
+        serverName: agentServerName,
+      }),
+  };
+  if (once) {
+    const report = await compareCluster(parts);
+    write(format(report));
+    return isAligned(report) ? 0 : EXIT_DIFFERENCES;
   }
+  while (!signal.aborted) {
+    await compareCluster(parts)
+      .then((report) => write(format(report)))
+      .catch((error: unknown) => {
+        if (!signal.aborted) writeError(`comparison failed; will retry: ${describeError(error)}`);
+      });
+    await sleep(intervalMs, undefined, { signal }).catch(() => undefined);
+  }
+  return 0;
 }

@@ -1,13 +1,15 @@
 import { delimiter, join } from 'node:path';
-import { type Asset, cachedAsset, contentKey } from './cache.ts';
-import { openPrivateApt } from './debian.ts';
 import { runHostCommand } from './host-command.ts';
 import type { Progress } from './progress.ts';
+import { debianRoot } from './debian-root.ts';
 
-const SUITE = 'trixie';
-const PACKAGES = ['golang-1.24-go', 'golang-1.24-src'];
-const DEBIAN_GO = 'usr/lib/go-1.24/bin/go';
-const RECIPE = '1';
+const DEBIAN_GO = {
+  kind: 'go',
+  title: 'Go',
+  suite: 'trixie',
+  packages: ['golang-1.24-go', 'golang-1.24-src'],
+};
+const DEBIAN_GO_PROGRAM = 'usr/lib/go-1.24/bin/go';
 /** Go 1.21 is the oldest version that can download the newer toolchain which a module asks for. */
 const OLDEST_MINOR = 21;
 /** The directories in which Go is usually installed. They are searched too, because they may not be on PATH. */
@@ -23,24 +25,11 @@ export async function goToolchain(progress: Progress): Promise<string> {
     const minor = goMinorVersion(await runHostCommand([program, 'version']).catch(() => ''));
     if (minor !== undefined && minor >= OLDEST_MINOR) return program;
   }
-  return join(await cachedAsset(debianGo(), progress), 'root', DEBIAN_GO);
+  return join(await debianRoot(DEBIAN_GO, progress), DEBIAN_GO_PROGRAM);
 }
 
 /** Returns the minor version in the output of `go version`, such as 26 for `go version go1.26.8 linux/amd64`. */
 export function goMinorVersion(text: string): number | undefined {
   const minor = /^go version go1\.([0-9]{1,3})\b/.exec(text)?.[1];
   return minor === undefined ? undefined : Number(minor);
-}
-
-function debianGo(): Asset {
-  return {
-    kind: 'go',
-    key: contentKey([RECIPE, SUITE, ...PACKAGES]),
-    title: `Go from Debian ${SUITE}`,
-    make: async (directory) => {
-      const apt = await openPrivateApt(join(directory, 'apt'), [SUITE]);
-      await apt.unpack(PACKAGES, join(directory, 'root'));
-      await runHostCommand(['rm', '-rf', join(directory, 'apt')]);
-    },
-  };
 }

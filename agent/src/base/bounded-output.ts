@@ -1,4 +1,5 @@
 import type { Writable } from 'node:stream';
+import { endsWithin } from './event-loop.ts';
 
 export interface BoundedOutput {
   /** Writes text that consists of whole lines. Returns false and drops the text if the stream is full or closed. */
@@ -25,11 +26,7 @@ export function createBoundedOutput(
     },
     async flush(timeoutMs) {
       if (!stream.writable || stream.writableLength === 0) return;
-      const { promise, resolve } = Promise.withResolvers<undefined>();
-      const timer = setTimeout(() => resolve(undefined), timeoutMs);
-      stream.write('', () => resolve(undefined));
-      await promise;
-      clearTimeout(timer);
+      await endsWithin(timeoutMs, new Promise((resolve) => stream.write('', resolve)));
     },
   };
 }

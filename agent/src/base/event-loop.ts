@@ -58,18 +58,15 @@ export async function nextTurn(): Promise<void> {
   await turn();
   if (pauses.size > 0) await Promise.all(pauses);
   if (urgentCalls <= 0) return;
-  // Use the global `setTimeout`. This timer is usually cancelled, and cancelling a timer of `node:timers/promises` is
-  // costly, because it creates two errors with stack traces.
-  const late = Promise.withResolvers<undefined>();
-  const timer = setTimeout(late.resolve, MAX_WAIT_MS, undefined);
-  await Promise.race([idle.promise, late.promise]);
-  clearTimeout(timer);
+  await endsWithin(MAX_WAIT_MS, idle.promise);
   // Yield once more, so that the urgent request can send its reply before the background work continues.
   await turn();
 }
 
 /** Waits for `work`, but for at most `limitMs`, and returns whether `work` resolved in time. `work` must not reject. */
 export async function endsWithin(limitMs: number, work: Promise<unknown>): Promise<boolean> {
+  // Use the global `setTimeout`. This timer is usually cancelled, and cancelling a timer of `node:timers/promises` is
+  // costly, because it creates two errors with stack traces.
   const ended = Promise.withResolvers<boolean>();
   const timer = Number.isFinite(limitMs) ? setTimeout(ended.resolve, Math.max(0, limitMs), false) : undefined;
   void work.then(() => ended.resolve(true));

@@ -514,41 +514,25 @@ function observeReports(add: AddMetric, { logs, store, export: exporter }: Repor
 /** The buckets of the histogram of NRI response times, in seconds. They end at the runtime's default timeout of 2 s. */
 const ANSWER_BUCKETS = [0.000_5, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 1.5, 2];
 
+const NRI_COUNTERS: Readonly<Record<NriCounter, string>> = {
+  connects: "Connections that the agent has made to the container runtime's NRI socket.",
+  disconnects: "Connections to the container runtime's NRI socket that have ended.",
+  requests: 'NRI calls that the container runtime has made to the agent, by method.',
+  errors:
+    'NRI calls of the container runtime that the agent answered with an error, by method. An error can mean that the agent refused to let a container start.',
+  deadline_exceeded:
+    'NRI calls of the container runtime that the agent could not finish before their deadline, by method. If the value rises, the agent is too slow, and containers may be refused or start unchecked.',
+  malformed_frames: "Malformed messages that the agent has received on the container runtime's NRI socket.",
+};
+const NRI_COUNTERS_BY_METHOD = new Set(['requests', 'errors', 'deadline_exceeded']);
+
 function createNriCounters(registry: Registry): NriCounters {
-  const createCounter = (name: string, help: string, labelNames: string[]): Counter<string> =>
-    new Counter({ name: `runtime_enforcer_nri_${name}_total`, help, labelNames, registers: [registry] });
-  const metrics: Readonly<Record<NriCounter, Counter<string>>> = {
-    connects: createCounter(
-      'connects',
-      "Connections that the agent has made to the container runtime's NRI socket.",
-      [],
-    ),
-    disconnects: createCounter(
-      'disconnects',
-      "Connections to the container runtime's NRI socket that have ended.",
-      [],
-    ),
-    requests: createCounter(
-      'requests',
-      'NRI calls that the container runtime has made to the agent, by method.',
-      ['method'],
-    ),
-    errors: createCounter(
-      'errors',
-      'NRI calls of the container runtime that the agent answered with an error, by method. An error can mean that the agent refused to let a container start.',
-      ['method'],
-    ),
-    deadline_exceeded: createCounter(
-      'deadline_exceeded',
-      'NRI calls of the container runtime that the agent could not finish before their deadline, by method. If the value rises, the agent is too slow, and containers may be refused or start unchecked.',
-      ['method'],
-    ),
-    malformed_frames: createCounter(
-      'malformed_frames',
-      "Malformed messages that the agent has received on the container runtime's NRI socket.",
-      [],
-    ),
-  };
+  const metrics = new Map<string, Counter<string>>();
+  for (const [counter, help] of Object.entries(NRI_COUNTERS)) {
+    const name = `runtime_enforcer_nri_${counter}_total`;
+    const labelNames = NRI_COUNTERS_BY_METHOD.has(counter) ? ['method'] : [];
+    metrics.set(counter, new Counter({ name, help, labelNames, registers: [registry] }));
+  }
   const answers = new Histogram({
     name: 'runtime_enforcer_nri_answer_seconds',
     help: "How long the container runtime waited for the agent's answer to an NRI call, in seconds.",
@@ -558,7 +542,7 @@ function createNriCounters(registry: Registry): NriCounters {
   });
   return {
     increment(counter, method) {
-      metrics[counter].inc(method === undefined ? {} : { method });
+      metrics.get(counter)?.inc(method === undefined ? {} : { method });
     },
     answered: (method, seconds) => answers.observe({ method }, seconds),
   };

@@ -1,10 +1,12 @@
+type Stop = () => void | Promise<void>;
+
 /** Collects the components that have been started, and stops them in reverse order. */
 export interface StopStack {
   /**
    * Registers a started component. If `stop` takes longer than `timeoutMs` plus what is left of the stack's
    * `reserveMs`, the next component is stopped anyway.
    */
-  add(name: string, timeoutMs: number, stop: () => Promise<void>): void;
+  add(name: string, timeoutMs: number, stop: Stop): void;
   /** Stops all components added since the last call, even if some fail. Never rejects. */
   stop(): Promise<void>;
 }
@@ -15,8 +17,7 @@ export interface StopStack {
  * @param reserveMs the total time by which all components together may exceed their timeouts
  */
 export function createStopStack(onProblem: (name: string, error: unknown) => void, reserveMs = 0): StopStack {
-  const parts: { readonly name: string; readonly timeoutMs: number; readonly stop: () => Promise<void> }[] =
-    [];
+  const parts: { readonly name: string; readonly timeoutMs: number; readonly stop: Stop }[] = [];
   return {
     add(name, timeoutMs, stop) {
       parts.push({ name, timeoutMs, stop });

@@ -110,7 +110,6 @@ export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Prom
   stops.add('metrics', METRICS_STOP_MS, () => {
     Object.assign(health, { node: undefined, policies: undefined, hasDoneOwnPart: undefined });
     metrics.unobserve();
-    return Promise.resolve();
   });
   await startStatusSocket(context, stops, () => agent.status());
   signal.throwIfAborted();
@@ -175,10 +174,7 @@ export async function waitReleased(
   await node.removeEnforcement();
   health.released = sentence;
   metrics.setRole('released');
-  stops.add('metrics', METRICS_STOP_MS, () => {
-    metrics.unobserve();
-    return Promise.resolve();
-  });
+  stops.add('metrics', METRICS_STOP_MS, () => metrics.unobserve());
   const store = await openViolationStore(term, parts);
   const observations = createCumulativeLog<NodeObservation>({ incarnation: randomUUID() });
   metrics.observeReports({ logs: { violations: store.log, observations }, store });

@@ -175,10 +175,7 @@ async function openCertificates(
   });
   await store.start();
   metrics.observeCertificate(() => (isUsable ? store.current().notAfter : undefined));
-  stops.add('certificates', SERVER_STOP_MS, () => {
-    store.stop();
-    return Promise.resolve();
-  });
+  stops.add('certificates', SERVER_STOP_MS, () => store.stop());
   return store;
 }
 

@@ -9,6 +9,7 @@ import { ensureDirectory } from '../base/writable-directory.ts';
 import type { RunOptions } from '../options/run-options.ts';
 import type { RunContext } from '../node/run-context.ts';
 import { createStopStack } from '../base/stop-stack.ts';
+import { once } from 'node:events';
 
 /** How much output may wait to be written, separately for standard output and for standard error. */
 const MAX_WAITING_OUTPUT_BYTES = 4 * 1024 * 1024;
@@ -80,14 +81,15 @@ export async function runAgent(
   process.on('uncaughtException', onFault);
   process.on('unhandledRejection', onFault);
 
-  const termination = waitForTermination();
+  const termination = watchForTermination();
+  const terminated = once(termination, 'abort');
   const context: RunContext = {
     options,
     log,
     metrics,
     out,
     stops,
-    termination: termination.signal,
+    termination,
     onReady() {
       setFlagsFromString(READY_V8_FLAGS);
       log.info({}, 'agent is ready');
@@ -113,12 +115,12 @@ export async function runAgent(
   };
 
   try {
-    await Promise.race([start(), termination.requested]);
-    await termination.requested;
-    log.info({ signal: termination.signal.reason as string, onExit: options.onExit }, 'stopping agent');
+    await Promise.race([start(), terminated]);
+    await terminated;
+    log.info({ signal: termination.reason as string, onExit: options.onExit }, 'stopping agent');
     return 0;
   } catch (error) {
-    if (termination.signal.aborted) return 0;
+    if (termination.aborted) return 0;
     throw error;
   } finally {
     await stops.stop();
@@ -139,15 +141,13 @@ function notifySystemd(log: Logger): void {
 }
 
 /** Handles SIGTERM and SIGINT. The first signal requests a graceful stop, and a second one exits immediately. */
-function waitForTermination(): { readonly requested: Promise<void>; readonly signal: AbortSignal } {
+function watchForTermination(): AbortSignal {
   const abort = new AbortController();
-  const { promise, resolve } = Promise.withResolvers<undefined>();
   const onSignal = (signal: NodeJS.Signals): void => {
     if (abort.signal.aborted) process.exit(1);
     abort.abort(signal);
-    resolve(undefined);
   };
   process.on('SIGTERM', onSignal);
   process.on('SIGINT', onSignal);
-  return { requested: promise, signal: abort.signal };
+  return abort.signal;
 }

@@ -27,6 +27,7 @@ import {
   type Slot,
   type WantedPolicySlot,
   type WantedSlot,
+  slotKey,
 } from './slot-entry.ts';
 
 /**
@@ -263,8 +264,4 @@ function toComparableText(slot: WantedSlot): string {
     role,
   ]);
   return [slot.cgroupId, slot.learn, slot.learnCommands === true, ...policies].join(' ');
-}
-
-function slotKey({ slot, generation }: Pick<Slot, 'slot' | 'generation'>): string {
-  return `${slot}:${generation}`;
 }

@@ -6,7 +6,8 @@ import { uptime } from 'node:os';
 import { readMounts } from '../kernel/mount-info.ts';
 import type { Slot } from './slot-entry.ts';
 import { isProcessPresent } from './sandboxed-runtime.ts';
-import { isGone, PF_FORKNOEXEC, processesBelow } from './running-programs.ts';
+import { isGone, processesBelow } from './running-programs.ts';
+import { parseProcessStat } from './process-stat.ts';
 
 /**
  * The largest number of cgroups that are searched for the first process of a starting container. Child cgroups must be
@@ -18,11 +19,6 @@ const STARTING_CGROUPS_MAX = 16;
  * tick.
  */
 const TICK_MS = 10;
-/** The index of `starttime` among the fields of /proc/PID/stat that follow the task's name. */
-const START_TIME_FIELD = 19;
-
-/** The index of `flags` among the fields of /proc/PID/stat that follow the task's name. */
-const FLAGS_FIELD = 6;
 
 /** The first process of a container, in the host's pid namespace. */
 export interface ContainerProcess {
@@ -132,11 +128,8 @@ export interface ProcessStart {
 export function readProcessStart(pid: number): ProcessStart | undefined {
   const nowMs = Date.now();
   try {
-    const text = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-    const startedMs =
-      Math.floor(nowMs - uptime() * 1_000 + Number(fields[START_TIME_FIELD]) * TICK_MS) - TICK_MS;
-    const hasExecuted = (Number(fields[FLAGS_FIELD]) & PF_FORKNOEXEC) === 0;
+    const { startedAt, hasExecuted } = parseProcessStat(pid, readFileSync(`/proc/${pid}/stat`, 'latin1'));
+    const startedMs = Math.floor(nowMs - uptime() * 1_000 + startedAt * TICK_MS) - TICK_MS;
     return startedMs > 0 ? { startedMs, hasExecuted } : undefined;
   } catch {
     return undefined;

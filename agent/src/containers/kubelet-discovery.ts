@@ -1,11 +1,12 @@
 // Finds the containers of the node without asking the container runtime: through the cgroups that the kubelet creates,
 // and through the kubelet's links to the container logs, which give the names.
 
-import { readdir, readFile, readlink, stat } from 'node:fs/promises';
+import { readdir, readlink, stat } from 'node:fs/promises';
 import { basename } from 'node:path';
 import type { Native } from '../kernel/native.ts';
 import { presentCgroupId, type CgroupTree } from './cgroup-tree.ts';
 import { isGone, processesBelow } from './running-programs.ts';
+import { readProcessStat, type ProcessStat } from './process-stat.ts';
 
 /** The directory in which the kubelet creates a link to the log of each container that it has started. */
 export const CONTAINER_LOG_DIRECTORY = '/var/log/containers';
@@ -177,23 +178,13 @@ function linkName({ podName, namespace, containerName }: ContainerNames, contain
   return `${name.slice(0, LINK_NAME_MAX - LINK_SUFFIX.length)}${LINK_SUFFIX}`;
 }
 
-/** A process as /proc/PID/stat describes it. */
-export interface ProcessFacts {
-  readonly pid: number;
-  /** When the process started, in clock ticks since the boot. */
-  readonly startedAt: number;
-  /** The size of the process's arguments in bytes. This and `environmentBytes` are 0 if the agent may not read them. */
-  readonly argumentBytes: number;
-  readonly environmentBytes: number;
-}
-
 /**
  * Returns the oldest of the processes that {@link processesBelow} lists for a cgroup, or undefined if there is none.
  */
-export async function findFirstProcess(directory: string): Promise<ProcessFacts | undefined> {
-  let first: ProcessFacts | undefined;
+export async function findFirstProcess(directory: string): Promise<ProcessStat | undefined> {
+  let first: ProcessStat | undefined;
   for (const pid of (await processesBelow(directory)).pids) {
-    const facts = parseProcessFacts(pid, await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => ''));
+    const facts = await readProcessStat(pid).catch(() => undefined);
     if (facts !== undefined && (first === undefined || facts.startedAt < first.startedAt)) first = facts;
   }
   return first;
@@ -207,22 +198,6 @@ export async function hasRoot(pid: number, directory: string): Promise<boolean> 
   } catch {
     return false;
   }
-}
-
-/**
- * Parses /proc/PID/stat. Its second field is a name that can hold any character, so parsing starts after the last `)`.
- */
-function parseProcessFacts(pid: number, line: string): ProcessFacts | undefined {
-  const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
-  /** Returns the field that has this number in proc_pid_stat(5). */
-  const field = (number: number): number => Number(fields[number - 3] ?? 0);
-  if (fields.length < 20) return undefined;
-  return {
-    pid,
-    startedAt: field(22),
-    argumentBytes: field(49) - field(48),
-    environmentBytes: field(51) - field(50),
-  };
 }
 
 function emptyIfMissing(error: unknown): never[] {

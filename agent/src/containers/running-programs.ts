@@ -13,6 +13,7 @@ import { findInitMounts } from '../kernel/init-volumes.ts';
 import { O_PATH } from '../kernel/load/process-probe.ts';
 import { HOST_PID, readMounts } from '../kernel/mount-info.ts';
 import type { MountFacts } from '../kernel/writable-mounts.ts';
+import { readProcessStat, type ProcessStat } from './process-stat.ts';
 
 /** The largest numbers of processes and of cgroups that are read for one container. */
 const PROCESSES_MAX = 4_096;
@@ -22,8 +23,6 @@ const DELETED = Buffer.from(' (deleted)');
 const MEMFD = Buffer.from('/memfd:');
 const DOTTED = Buffer.from('/..');
 const SLASH = 0x2f;
-/** The flag that the kernel sets on a task that has not made an exec since it was forked. */
-export const PF_FORKNOEXEC = 0x40;
 
 /** The executable of one process of a container. */
 export interface RunningProgram {
@@ -115,7 +114,7 @@ export async function readRunningPrograms(
       // container's command between the two calls. In the opposite order, the agent could read runc's path, then find
       // that the process is no longer runc, and report runc as a program of the container.
       const fileId = await readFileId(pid);
-      const status = await readProcessStatus(pid);
+      const status = await readProcessStat(pid);
       const isEntering =
         !pids.has(status.parentPid) && (await isRuntimeEntering(pid, status, mountNamespace));
       const program = { ...(await readProgram(pid, mountNamespace, sources)), fileId };
@@ -128,22 +127,6 @@ export async function readRunningPrograms(
   return { programs, entering, incomplete };
 }
 
-interface ProcessStatus {
-  readonly parentPid: number;
-  /** Whether the process has made an exec since it was forked. */
-  readonly hasExecuted: boolean;
-}
-
-/** Reads a process's parent, and whether it has made an exec. Rejects if the process has ended. */
-export async function readProcessStatus(pid: number): Promise<ProcessStatus> {
-  const text = await readFile(`/proc/${pid}/stat`, 'latin1');
-  // Start after the last `)`, because the task's name comes before it and can hold any character.
-  const [_state, parent, _group, _session, _tty, _ttyGroup, flags] = text
-    .slice(text.lastIndexOf(')') + 2)
-    .split(' ', 7);
-  return { parentPid: Number(parent), hasExecuted: (Number(flags) & PF_FORKNOEXEC) === 0 };
-}
-
 /**
  * Whether a process seems to be the container runtime entering the container, as for a probe or `kubectl exec`. Call it
  * only for a process whose parent is outside the container's cgroup. Both of these must hold:
@@ -154,7 +137,7 @@ export async function readProcessStatus(pid: number): Promise<ProcessStatus> {
  */
 async function isRuntimeEntering(
   pid: number,
-  { parentPid, hasExecuted }: ProcessStatus,
+  { parentPid, hasExecuted }: ProcessStat,
   containerNamespace: number,
 ): Promise<boolean> {
   const parentNamespace = await readMountNamespace(parentPid).catch(() => undefined);

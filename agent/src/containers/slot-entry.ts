@@ -200,3 +200,8 @@ function toPolicySlot({ slot, generation, policyId, canary, role }: PolicySlot):
   if (role !== undefined) policySlot.role = role;
   return policySlot;
 }
+
+/** Identifies one use of a slot, whose number is given to another container later. */
+export function slotKey({ slot, generation }: Pick<Slot, 'slot' | 'generation'>): string {
+  return `${slot}:${generation}`;
+}

@@ -9,7 +9,8 @@ import { MAX_OBSERVED_PROCESSES } from '@runtime-enforcer/api/resources/limits';
 import type { ObservedProcess } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { BoundContainer } from '../base/bound-container.ts';
-import { isGone, readProcessStatus, type RunningProgram } from '../containers/running-programs.ts';
+import { isGone, type RunningProgram } from '../containers/running-programs.ts';
+import { readProcessStat } from '../containers/process-stat.ts';
 
 export interface SamplerTimings {
   /**
@@ -140,7 +141,7 @@ export async function readOwnProcesses(
   const read: { pid: number; parent: number; file: string | undefined }[] = [];
   for (const program of programs) {
     try {
-      const { parentPid } = await readProcessStatus(program.pid);
+      const { parentPid } = await readProcessStat(program.pid);
       read.push({ pid: program.pid, parent: parentPid, file: await readFileOf(program) });
     } catch (error) {
       if (!isGone(error)) throw error;

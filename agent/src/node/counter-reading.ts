@@ -8,6 +8,7 @@ import type { BoundContainer } from '../base/bound-container.ts';
 import { forEachPaced } from '../base/pacer.ts';
 import type { RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts';
+import { slotKey } from '../containers/slot-entry.ts';
 
 /**
  * The delay between the kernel's notification that a container's counters have changed and the reading of those
@@ -217,8 +218,4 @@ export class CounterReading {
 function slotsOf(container: BoundContainer): readonly ContainerSlot[] {
   const further = container.policies.filter(({ slot }) => slot !== 0 && slot !== container.slot);
   return [container, ...further].map(({ slot, generation }) => ({ container, slot, generation }));
-}
-
-function slotKey({ slot, generation }: { readonly slot: number; readonly generation: number }): string {
-  return `${slot}.${generation}`;
 }

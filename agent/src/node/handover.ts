@@ -10,6 +10,7 @@ import { createConnection, type Server, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { problemOf } from '../base/bounded-file.ts';
 import { listenPrivately } from './status-socket.ts';
+import { once } from 'node:events';
 
 const REQUEST_MS = 5_000;
 const ANSWER_MS = 5_000;
@@ -127,7 +128,6 @@ interface HandoverRequest {
   readonly path: string;
   readonly self: AgentIdentity;
   readonly done: AbortSignal;
-  readonly answerMs?: number;
 }
 
 /**
@@ -147,35 +147,29 @@ export function previewHandover(request: HandoverRequest): Promise<HandoverAnswe
   return ask(request, (socket) => socket.destroy());
 }
 
-async function ask(parts: HandoverRequest, onAccepted: (socket: Socket) => void): Promise<HandoverAnswer> {
-  const { path, self, done, answerMs = ANSWER_MS } = parts;
-  const socket = createConnection({ path });
-  const problem = Promise.withResolvers<Error>();
-  const connected = Promise.withResolvers<undefined>();
-  const ended = Promise.withResolvers<undefined>();
-  socket.on('close', () => ended.resolve(undefined));
-  socket.on('connect', () => connected.resolve(undefined));
-  socket.on('error', (error) => problem.resolve(error));
-  const first = await Promise.race([connected.promise, problem.promise]);
-  if (first instanceof Error) return { kind: 'unreachable' };
+async function ask(
+  { path, self, done }: HandoverRequest,
+  onAccepted: (socket: Socket) => void,
+): Promise<HandoverAnswer> {
+  const socket = createConnection({ path }).on('error', () => undefined);
+  const ended = new Promise<void>((resolve) => socket.on('close', () => resolve()));
+  try {
+    await once(socket, 'connect');
+  } catch {
+    return { kind: 'unreachable' };
+  }
   const leave = (): void => void socket.destroy();
   done.addEventListener('abort', leave);
   socket.on('close', () => done.removeEventListener('abort', leave));
   if (done.aborted) leave();
   socket.write(`${JSON.stringify(self)}\n`);
-  const answer = await readLine(socket, answerMs).catch((error: unknown) => problemOf(error));
+  const answer = await readLine(socket, ANSWER_MS).catch((error: unknown) => problemOf(error));
   if (typeof answer === 'object' && answer !== null) {
     if ('predecessors' in answer && Array.isArray(answer.predecessors)) {
       onAccepted(socket);
       const predecessors = answer.predecessors.map(String);
       const isUnready = 'isUnready' in answer && answer.isUnready === true;
-      return {
-        kind: 'accepted',
-        predecessors,
-        isUnready,
-        givesBack: readGivesBack(answer),
-        ended: ended.promise,
-      };
+      return { kind: 'accepted', predecessors, isUnready, givesBack: readGivesBack(answer), ended };
     }
     if ('refused' in answer) {
       leave();

@@ -50,11 +50,8 @@ export function createStatusSocket(stateDirectory: string, read: () => Promise<o
       server.maxConnections = MAX_CONNECTIONS;
     },
     async stop() {
-      if (server === undefined) return;
-      const closed = Promise.withResolvers<undefined>();
-      server.close(() => closed.resolve(undefined));
       for (const socket of sockets) socket.destroy();
-      await closed.promise;
+      await server?.[Symbol.asyncDispose]();
     },
   };
 }

@@ -16,7 +16,6 @@ import {
   parseNamespaces,
   parseOptionalAddress,
   parsePort,
-  withUsageError,
 } from '@runtime-enforcer/flags/command-line';
 import {
   type InvalidOtlpOptions,
@@ -130,9 +129,7 @@ export function readClusterOptions(
     );
   }
   const journalDirectory = flags.given('journal-dir');
-  const learningSelector = withUsageError(() =>
-    parseLearningSelector(flags.text('learning-namespace-selector')),
-  );
+  const learningSelector = parseLearningSelector(flags.text('learning-namespace-selector'));
   const healthAddress = flags.parse('health-probe-bind-address', parseOptionalAddress);
   const otlp = readOtlpOptions(flags.given, environment);
   const grpcCertificateDirectory = flags.isTrue('grpc-mtls-enabled') && flags.text('grpc-mtls-cert-dir');

@@ -1,6 +1,7 @@
 import { matchesLabels } from '@runtime-enforcer/kube/label-selector';
 import { describe, expect, it } from 'vitest';
-import { LearningSelectorError, parseLearningSelector } from './learning-selector.ts';
+import { parseLearningSelector } from './learning-selector.ts';
+import { UsageError } from '@runtime-enforcer/api/base/errors';
 
 describe('parseLearningSelector', () => {
   it.each(['', ' ', '\t\n'])('turns learning off for %j', (text) => {
@@ -31,7 +32,7 @@ describe('parseLearningSelector', () => {
     ['{"matchExpressions":[{"key":"a","operator":"Like"}]}', 'the operator must be'],
     ['{"matchExpressions":[{"key":"a","operator":"In"}]}', 'needs a list of values'],
   ])('rejects %j and names the flag', (text, problem) => {
-    expect(() => parseLearningSelector(text)).toThrow(LearningSelectorError);
+    expect(() => parseLearningSelector(text)).toThrow(UsageError);
     expect(() => parseLearningSelector(text)).toThrow(problem);
     expect(() => parseLearningSelector(text)).toThrow('--learning-namespace-selector');
   });

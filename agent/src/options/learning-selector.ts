@@ -1,17 +1,12 @@
-import { describeError } from '@runtime-enforcer/api/base/errors';
+import { describeError, UsageError } from '@runtime-enforcer/api/base/errors';
 import { type LabelSelector, toLabelSelector } from '@runtime-enforcer/kube/label-selector';
-
-/** Thrown when the value of `--learning-namespace-selector` is invalid. */
-export class LearningSelectorError extends Error {
-  override readonly name = 'LearningSelectorError';
-}
 
 const EXAMPLE = '{"matchLabels":{"learning":"on"}}';
 
 /**
  * Parses `--learning-namespace-selector`, a label selector as JSON. Blank text disables learning and returns
  * undefined. An empty selector is rejected, because it would select all namespaces by accident.
- * @throws LearningSelectorError
+ * @throws UsageError
  */
 export function parseLearningSelector(text: string): LabelSelector | undefined {
   const trimmed = text.trim();
@@ -34,6 +29,6 @@ export function parseLearningSelector(text: string): LabelSelector | undefined {
   return selector;
 }
 
-function createSelectorError(problem: string, cause?: unknown): LearningSelectorError {
-  return new LearningSelectorError(`--learning-namespace-selector: ${problem}`, { cause });
+function createSelectorError(problem: string, cause?: unknown): UsageError {
+  return new UsageError(`--learning-namespace-selector: ${problem}`, undefined, { cause });
 }

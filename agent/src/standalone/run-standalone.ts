@@ -40,10 +40,7 @@ export async function startStandalone(
   await waitWhileReleased(context);
   const fit = findFit({ options, log, failures: metrics.failures });
   const ownership = await becomeOwner(fit, context);
-  stops.add('ownership', SERVER_STOP_MS, () => {
-    ownership.release();
-    return Promise.resolve();
-  });
+  stops.add('ownership', SERVER_STOP_MS, () => ownership.release());
   const kernel = await fit.open();
   stops.add('kernel', KERNEL_STOP_MS, () =>
     kernel.close({ release: options.onExit === 'release' && termination.aborted }),

@@ -55,7 +55,11 @@ export function parseFlags<Name extends string>(
   const parse = <T>(name: Name, convert: (text: string) => T): T => {
     const source = given.has(name) || inherited(name) === '' ? '' : `${specs[name].env ?? ''}: `;
     const value = given.has(name) || text(name) !== '' ? JSON.stringify(text(name)) : 'is missing';
-    return withUsageError(() => convert(text(name)), `${source}--${name} ${value}: `);
+    try {
+      return convert(text(name));
+    } catch (cause) {
+      throw new UsageError(`${source}--${name} ${value}: ${describeError(cause)}`, undefined, { cause });
+    }
   };
   const choice = <Word extends string>(name: Name, words: readonly Word[]): Word =>
     parse(name, (value) => words.find((word) => word === value) ?? expected(`one of ${words.join(', ')}`));
@@ -119,15 +123,6 @@ export function formatFlags(specs: FlagSpecs): string {
   return createCommand(specs)
     .helpInformation()
     .replace(/^.*?Options:\n/s, '');
-}
-
-/** Runs a parser of flag values and rethrows its error as a {@link UsageError}. */
-export function withUsageError<T>(parse: () => T, prefix = ''): T {
-  try {
-    return parse();
-  } catch (cause) {
-    throw new UsageError(prefix + describeError(cause), undefined, { cause });
-  }
 }
 
 /** Throws a UsageError that says what a flag's value should have been, such as "expected a port from 0 to 65535". */

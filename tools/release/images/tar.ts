@@ -1,4 +1,5 @@
 import { pack } from 'tar-stream';
+import { buffer } from 'node:stream/consumers';
 
 /** One member of a tar archive. Paths are relative, without a leading or trailing slash. */
 export type TarEntry =
@@ -35,9 +36,7 @@ export async function createTarArchive(entries: readonly TarEntry[]): Promise<Bu
     else archive.entry(header);
   }
   archive.finalize();
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of archive) chunks.push(chunk as Uint8Array);
-  return Buffer.concat(chunks);
+  return await buffer(archive);
 }
 
 /** Inserts missing parent directories before their entries. */
