@@ -29,14 +29,14 @@ async function startAttacked(setUp: readonly string[]): Promise<MemoryCluster> {
 
 it.each([
   ['unprotect cluster --restrict', [RESTRICT]],
-  ['unprotect cluster', [RESTRICT]],
+  ['unprotect cluster --yes', [RESTRICT]],
   ['unprotect cluster --trial', TRIAL],
   ['protect cluster --mode protect', TRIAL],
   ['protect cluster -l team=other', [RESTRICT]],
   ['policy set cluster-policy app shellCallers+=/app/server --workload deploy/web', [RESTRICT]],
   ['policy set cluster-policy app shellCallers+=/app/server --workload deploy/web -A', [RESTRICT]],
   ['policy set only-images * shells=Allow', [NAMESPACE]],
-  ['unprotect namespace shop', [NAMESPACE]],
+  ['unprotect namespace shop --yes', [NAMESPACE]],
 ])('%s lists the violation that it deletes, also in a dry run', async (line, setUp) => {
   const cluster = await startAttacked(setUp);
   expect((await cluster.tryRun(`${line} --dry-run=server`)).stderr).toMatch(WARNING);

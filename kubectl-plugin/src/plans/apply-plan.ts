@@ -25,7 +25,7 @@ const QUIET_MS = 2_000;
 export interface WriteDefaults {
   /**
    * When the command asks for confirmation. If there is no terminal to ask on, `onTerminal` continues without the
-   * question, and `always` fails.
+   * question unless the plan loses data, and `always` fails.
    */
   readonly asks: 'never' | 'onTerminal' | 'always';
   readonly waits: boolean;
@@ -103,7 +103,8 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
   note(terminal, plan.notes);
   if (plan.decide)
     return await applyPlan(terminal, { harm: plan.harm, ...(await plan.decide(terminal, mayAsk)) }, options);
-  if (plan.question && (mayAsk || asks === 'always')) {
+  const needsAnswer = asks === 'always' || (asks === 'onTerminal' && plan.losesData === true);
+  if (plan.question && (mayAsk || needsAnswer)) {
     note(terminal, plan.question.slice(0, -1));
     if (!mayAsk)
       throw new PluginError(

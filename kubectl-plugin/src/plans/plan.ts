@@ -38,6 +38,8 @@ export interface Plan {
    * before it are an explanation that is printed only when confirmation is needed.
    */
   readonly question?: readonly [...string[], string] | undefined;
+  /** Set if the change deletes data. Without a terminal to ask `question` on, the command then fails without `--yes`. */
+  readonly losesData?: boolean;
   readonly steps?: readonly PlanStep[];
   /** Further plans to make and apply in order. If one fails, the others still run, and the exit code is 1. */
   readonly parts?: readonly (() => Promise<Plan>)[];

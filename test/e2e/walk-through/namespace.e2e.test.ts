@@ -135,7 +135,7 @@ describe('under the cluster policy of the quick start', () => {
       `delete ${managed}`,
     ])
       expect(await team().refusal(asTenant(change))).toContain('only-images');
-    await team().refusal(asTenant('runtime-enforcer unprotect cluster'));
+    await team().refusal(asTenant('runtime-enforcer unprotect cluster --yes'));
     expect((await team().exec('weak', '-c', 'named', '--', SHELL, '-c', RUN_COPY)).text).toContain(DENIED);
   });
 
@@ -178,8 +178,8 @@ describe('under the cluster policy of the quick start', () => {
 
   it("ends with unprotect cluster, and a namespace's own policy takes its place", async () => {
     const copy = async () => (await team().exec('tools', '-c', 'app', '--', SHELL, '-c', RUN_COPY)).text;
-    await team().plugin('unprotect cluster');
-    await team().plugin('unprotect namespace team');
+    await team().plugin('unprotect cluster --yes');
+    await team().plugin('unprotect namespace team --yes');
     await expect.poll(copy, WITHIN).toContain('exit code 0');
     expect(await team().plugin('protect namespace team --mode protect')).toContain(
       'is in force on the only node',
@@ -229,7 +229,7 @@ it('denies a downloaded program, and reports nothing of the applications', async
 it('guards the default against deletion, and releases the pods after a conversion', async () => {
   expect(await shop().refusal(`delete workloadpolicy ${POLICY}`)).toContain('spec.binding.namespaceDefault');
   await shop().plugin('protect namespace shop --convert');
-  await shop().plugin('unprotect namespace shop');
+  await shop().plugin('unprotect namespace shop --yes');
   expect(await shop().get('workloadpolicy', POLICY)).toBeUndefined();
   await expect
     .poll(async () => (await shop().exec('tools', '/tmp/miner')).text, WITHIN)

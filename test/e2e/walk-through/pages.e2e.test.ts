@@ -89,7 +89,7 @@ describe('guides', () => {
 
     it.each(alternatives.slice(afterTrial))('$title', (section) => reader.play(section));
     it('takes the protection of the namespace back', async () => {
-      await reader.type('kubectl runtime-enforcer unprotect namespace shop');
+      await reader.type('kubectl runtime-enforcer unprotect namespace shop --yes');
     });
   });
 

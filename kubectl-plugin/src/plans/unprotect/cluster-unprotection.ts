@@ -117,7 +117,11 @@ async function planClusterDeletion(
       warning: prose`this deletes the policy with its exceptions and violations. The policy applies to ${where}`,
     });
   }
-  notes.push(...(await describeLostCopies({ ...target, client: reader }, () => true)));
+  const lostViolations = await describeLostCopies({ ...target, client: reader }, () => true);
+  notes.push(...lostViolations);
+  const spec = unchecked<ClusterWorkloadPolicy['spec']>(existing['spec']);
+  const losesData =
+    [...lostViolations, ...listOf(spec.exceptions), ...listOf(spec.trial?.exceptions)].length > 0;
   async function check(): Promise<Progress> {
     const left = await listCoveredNamespaces(target.client, target.name);
     if (left.length === 0) return { done: ['The policy no longer applies to any namespace.'] };
@@ -134,7 +138,7 @@ async function planClusterDeletion(
   const deletion = { write: target.remove, ...reporting('Successfully deleted', 'delete', target.title) };
   const steps =
     outage === undefined ? [...stopDenials(target, existing), deletion] : [deletion, ...outage.steps];
-  return { notes, question: CONTINUE, steps: [...steps, { check }] };
+  return { notes, question: CONTINUE, losesData, steps: [...steps, { check }] };
 }
 
 /**

@@ -9,7 +9,7 @@ import type { ViolationItem } from '@runtime-enforcer/api/status/violations/viol
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { plugin } from '../../base/command.ts';
 import { distinct, prose, type Prose } from '../../base/prose.ts';
-import { type Stored, uncheckedPolicy } from '../../base/kube-types.ts';
+import { listOf, type Stored, uncheckedPolicy } from '../../base/kube-types.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import {
   ignoreForbidden,
@@ -22,6 +22,7 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { named, shortList } from '../../output/named.ts';
+import { readNamespace } from '../../model/namespace-reader.ts';
 import { listPolicies } from '../../model/protection-facts.ts';
 import { describeLost, findLost } from '../rules/lost-violations.ts';
 import { clusterWords, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
@@ -36,7 +37,7 @@ const HAS_NO_POLICY = 'has no policy of its own for all pods';
 
 /**
  * Returns a plan to remove `spec.binding.allPods` from the namespaces' own policies. A policy with one of the plugin's
- * names is then deleted, unless it has another binding or pods name it in their label. Copies of a cluster policy are
+ * names is then deleted, unless it has another binding or pods or pod templates name it. Copies of a cluster policy are
  * left alone.
  */
 export async function planNamespaceRelease(
@@ -47,6 +48,7 @@ export async function planNamespaceRelease(
   const notes: Prose[] = [];
   const lost: ViolationItem[] = [];
   const effects: string[] = [];
+  let losesExceptions = false;
   for (const namespace of namespaces) {
     const policies = await listObjects(connection.reader, POLICIES, namespace);
     const ending = policies.filter((each) => bindingOf(each).allPods === true && !storedManagerOf(each));
@@ -62,14 +64,21 @@ export async function planNamespaceRelease(
           ? `This deletes ${title}, with its exceptions and violations.`
           : `This stops ${title} from applying to all pods.`,
       );
-      if (ended.isDeleted) lost.push(...findLost(policyOrOutlineOf(policy), undefined));
+      if (!ended.isDeleted) continue;
+      lost.push(...findLost(policyOrOutlineOf(policy), undefined));
+      losesExceptions ||= listOf(uncheckedPolicy(policy).spec?.exceptions).length > 0;
     }
     notes.push(
       ...distinct(policies.flatMap((each) => (ending.includes(each) ? [] : (describeRemaining(each) ?? [])))),
     );
   }
   const question = effects.length > 0 ? ([...effects, ...CONTINUE] as const) : undefined;
-  return { notes: [...notes, ...describeLost(lost)], question, steps };
+  return {
+    notes: [...notes, ...describeLost(lost)],
+    question,
+    losesData: losesExceptions || lost.length > 0,
+    steps,
+  };
 }
 
 async function endBinding(
@@ -94,12 +103,15 @@ async function endBinding(
   if (!CREATED_NAMES.has(name) || Object.values(bindingOf(change(policy))).includes(true))
     return { steps, isDeleted: false };
   const pods = await listObjects(reader, PODS, namespace, `${POLICY_LABEL}=${name}`).catch(ignoreForbidden);
-  if (pods !== undefined && pods.length > 0)
+  // The API server also refuses the deletion for a workload without pods, such as a CronJob between two runs.
+  const { objects } = await readNamespace(reader, namespace, { objects: 'optional' });
+  const users = [...(pods ?? []), ...objects.map(({ template }) => template)];
+  if (users.some(({ metadata }) => metadata.labels?.[POLICY_LABEL] === name))
     return {
       steps: [
         ...steps,
         saying(
-          'The policy is kept, because pods name it in their label. To delete the policy, first unbind the workloads of those pods.',
+          'The policy is kept, because pods or pod templates name it in their label. To delete the policy, first unbind their workloads.',
         ),
       ],
       isDeleted: false,
