@@ -121,6 +121,23 @@ describe('a lost connection', () => {
     await see(/^Live$/);
   });
 
+  it('is not shown because the watch of Events is silent', async () => {
+    const { plane } = example();
+    const proxy = await startFaultProxy(plane);
+    onTestFinished(async () => await proxy.stop());
+    const ui = await startForTest(await createUser(plane, 'quiet', { rules: WRITER, server: proxy.url }));
+    const { page, see } = await open(ui.url);
+    await see('3 of 4 workloads are not protected');
+    await page.evaluate(`new MutationObserver(() => {
+      globalThis.lastAlert ??= document.querySelector('[role=alert]')?.textContent;
+    }).observe(document.body, { childList: true, subtree: true })`);
+    const watches = () => proxy.requests.filter((each) => /events\?.*watch=true/.test(each)).length;
+    const first = watches();
+    await expect.poll(watches, { timeout: 240_000 }).toBeGreaterThan(first);
+    await page.waitForResponse(/api\/view/);
+    expect(await page.evaluate('globalThis.lastAlert')).toBeUndefined();
+  });
+
   it('to the plugin is shown after Ctrl-C', async () => {
     const ui = await startForTest(example().writer, '-n', 'payments');
     const { see } = await open(ui.url);

@@ -21,6 +21,13 @@ const BACK_OFF = { baseMs: 500, maxMs: 4_000, jitter: 1 };
  */
 const SHORT_WATCHES = { watchSeconds: 10, silenceMs: 25_000 };
 
+/**
+ * The API server has no cache for Events, so each new watch of them makes etcd read its history again. It also sends no
+ * bookmarks for them. In a quiet cluster, the only sign of life is therefore the end of the watch, which must come
+ * before the reflector's default limit for silence.
+ */
+const EVENT_WATCHES = { watchSeconds: 60 };
+
 export interface ResourceWatchOptions<Value> extends WatchedObjects {
   readonly transform: (object: KubeObject) => Value;
   /**
@@ -48,8 +55,7 @@ export function createResourceWatch<Value>(options: ResourceWatchOptions<Value>)
   const reflector = createReflector({
     ...selection,
     store,
-    // The API server has no cache for Events, so each new watch of them would make etcd read its history again.
-    timings: { backOff: BACK_OFF, ...(selection.resource !== EVENTS && SHORT_WATCHES) },
+    timings: { backOff: BACK_OFF, ...(selection.resource === EVENTS ? EVENT_WATCHES : SHORT_WATCHES) },
     client: {
       ...client,
       async stream(request) {
