@@ -4,7 +4,7 @@ import { toError } from '@runtime-enforcer/api/base/errors';
 import type { Line } from '../base/line.ts';
 import type { ExitCode } from '../base/exit-code.ts';
 import type { PluginError } from '../base/plugin-error.ts';
-import { distinct, type Prose } from '../base/prose.ts';
+import { isProse, type Prose, toKey } from '../base/prose.ts';
 import type { Attempt } from '../base/poll.ts';
 import type { Note, Terminal, Warning } from '../base/terminal.ts';
 
@@ -147,6 +147,7 @@ export function tryingAll(writes: readonly Write[]): PlanStep[] {
   return [...attempts, { findFailure: () => (errors.length > 0 ? toError(errors[0]) : undefined) }];
 }
 
-export function toWarnings(texts: Iterable<Prose>): Warning[] {
-  return distinct([...texts]).map((warning) => ({ warning }));
+export function toWarnings(texts: Iterable<Prose | Warning>): Warning[] {
+  const warnings = Array.from(texts, (each) => (isProse(each) ? { warning: each } : each));
+  return [...new Map(warnings.map((each) => [toKey(each.warning), each])).values()];
 }

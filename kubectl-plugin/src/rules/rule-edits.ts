@@ -29,6 +29,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, uncheckedPolicy } from '../base/kube-types.ts';
+import type { Warning } from '../base/terminal.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { policyOf, proposalOf, withSpec } from '../cluster/objects.ts';
 
@@ -139,7 +140,7 @@ function refusalError(refusal: RulesRefusal, policy: string, container: string):
 export function* changeWarnings(
   { verb, container, settings }: RuleChange,
   rules: RulesByContainer,
-): Generator<string> {
+): Generator<string | Warning> {
   if (verb === 'allow') {
     const { allowed = [], allowedPatterns = [] } = settings;
     yield* pathWarnings({
@@ -155,7 +156,11 @@ export function* changeWarnings(
       yield `scripts may still start ${path}, because allowedInScripts allows it. To remove that entry, run: policy set POLICY CONTAINER allowedInScripts-=ENTRY`;
     if (imageFiles === 'All') yield `imageFiles: All still allows ${path} if it is a file of the image`;
     const pattern = findPattern(allowedPatterns, lookedUpInVolume(path).path);
-    if (pattern !== undefined)
-      yield `the pattern ${pattern} still allows ${path}. To remove the pattern, run this command with the pattern and --pattern`;
+    if (pattern === undefined) continue;
+    const problem = `the pattern ${pattern} still allows ${path}`;
+    yield {
+      warning: `${problem}. To remove the pattern, run this command with the pattern and --pattern`,
+      onPage: `${problem}. To stop that, remove the pattern too`,
+    };
   }
 }

@@ -10,6 +10,7 @@ import {
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { startFaultProxy } from '../../harness/control-plane/fault-proxy.ts';
 import { violation, violationStatus } from '../../harness/plugin/cluster-contents.ts';
 import { createCompany } from '../../harness/plugin/company.ts';
@@ -18,9 +19,10 @@ import {
   READ_POLICIES,
   startUi,
   type UiProcess,
+  type User,
   WRITER,
 } from '../../harness/plugin/ui-process.ts';
-import { addCompanyPolicy, patch } from './company-additions.ts';
+import { addCompanyPolicy, confirmExceptions, patch } from './company-additions.ts';
 import { useCluster } from './example-cluster.ts';
 import { findOptions, visit, type Visitor } from './visitor.ts';
 
@@ -137,6 +139,27 @@ describe('an action for selected workloads', () => {
     await running.waitFor({ state: 'detached' });
   });
 
+  it('goes on while the browser has no connection to the plugin', async () => {
+    const visitor = await open('view=namespace&namespace=reviews');
+    const { page, see, press, dialog } = visitor;
+    await page.route('**/api/apply', async (route) => {
+      route.fetch({ timeout: 0 }).catch(() => undefined);
+      await expect.poll(async () => await listPromoted('reviews')).not.toEqual([]);
+      await page.context().setOffline(true);
+      await route.abort();
+    });
+    await pressForAll(visitor, TRY);
+    await press(TRY, dialog);
+    await see('The action goes on as long as the command runs', dialog);
+    expect(await dialog.innerText()).not.toMatch(/start it again/i);
+    await page.context().setOffline(false);
+    await press('Stop', dialog);
+    await see(
+      'Promoted WorkloadPolicyProposal reviews/',
+      dialog.getByRole('group', { name: 'Already done' }),
+    );
+  });
+
   it('keeps the server running beyond its idle time, until the action has ended', async () => {
     const ui = await startUi(example().writer, '--idle-timeout=5s');
     onTestFinished(ui.stop);
@@ -212,17 +235,45 @@ describe('a cluster policy', () => {
   const policy = { resource: CLUSTER_WORKLOAD_POLICIES, name: 'only-images' };
   const trial = { executables: { shells: 'Deny' } };
   let ui: UiProcess;
+  let env: User;
   let remove: () => Promise<void>;
   beforeAll(async () => {
     const { plane } = example();
     remove = await addCompanyPolicy(plane.admin.client);
     const own = { ...READ_POLICIES, resources: ['clusterworkloadpolicies'], verbs: ['*'] };
     const clusterRules = [...WRITER, own, { apiGroups: [''], resources: ['namespaces'], verbs: ['list'] }];
-    ui = await startUi(await createUser(plane, 'administrator', { clusterRules }));
+    env = await createUser(plane, 'administrator', { clusterRules });
+    ui = await startUi(env);
   });
   afterAll(async () => {
     await ui.stop();
     await remove();
+  });
+
+  it('shows that it is in temporary monitor mode, and ends that from a workload', async () => {
+    // The command exits with 1 because the own policies of workloads go on denying.
+    const pause = async (options: string) => {
+      const command = `kubectl runtime-enforcer unprotect cluster ${options} --no-wait`;
+      await runHostCommand(['/bin/sh', '-c', `${command} || test $? = 1`], { env });
+      await confirmExceptions(example().plane.admin.client, 'support', 'cluster-policy');
+    };
+    await pause('--for 1h --reason incident');
+    onTestFinished(async () => await pause('--for 0'));
+    const list = await open('view=policies', ui);
+    await list.see(/^Monitor mode ends in/, list.row('only-images'));
+    expect(await list.row('only-images').innerText()).not.toContain('Protect mode');
+
+    const { page, see, press, confirm, dialog, inspect } = await open(
+      'view=workload&namespace=support&name=Deployment/web',
+      ui,
+    );
+    await press('End everywhere');
+    await see('temporary monitor mode for all namespaces of only-images', dialog);
+    await see(UNCHANGED, dialog);
+    await inspect('end-pause');
+    await confirm('End everywhere');
+    await see('Ended the temporary monitor mode of ClusterWorkloadPolicy', page.getByRole('status'));
+    await list.see('Protect mode', list.row('only-images'));
   });
 
   it('names the policies that still deny after a switch to monitor mode', async () => {

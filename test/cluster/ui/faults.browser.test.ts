@@ -225,7 +225,7 @@ describe('two pages', () => {
     const promotion = startPromotion(plane.admin.client);
     onTestFinished(async () => await promotion.stop());
     await one.confirm('Promote to monitor');
-    await other.see('Deployment web does not use this policy yet.');
+    await other.see('Deployment web does not use the policy deploy-web yet.');
     expect(await shop.get(WORKLOAD_POLICIES, 'deploy-web')).toHaveProperty('spec.mode', 'monitor');
     await one.inspect('unbound');
   });

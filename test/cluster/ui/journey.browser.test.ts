@@ -142,6 +142,7 @@ describe('a user of one namespace, with the keyboard alone', () => {
       await dialog.waitFor({ state: 'detached' });
     }
     for (const name of names) await see('Protected', row(name));
+    expect(ui.stderr()).not.toMatch(/warning: .*deploy-(api|worker)/);
   });
 
   it.each(['Monitor', 'Protect'])('chooses "%s namespace", and takes it back', async (verb) => {
@@ -162,6 +163,10 @@ describe('a user of one namespace, with the keyboard alone', () => {
     await see('Exempt', row('agent'));
     await inspect('namespace-policy');
     await press('Remove');
+    await see('This deletes WorkloadPolicy', dialog);
+    await see('kind: WorkloadPolicy', dialog.getByRole('deletion'));
+    expect(await dialog.getByRole('insertion').count()).toBe(0);
+    expect(await specOf('only-images')).toHaveProperty('binding.allPods', true);
     await confirm('Remove');
     expect(await specOf('only-images')).toBeUndefined();
     await see('Without a policy', row(workload));

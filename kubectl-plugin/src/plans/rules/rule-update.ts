@@ -30,7 +30,7 @@ import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { describeCosts, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError, validValue } from '../../base/plugin-error.ts';
-import { isWarning, type Note, type Terminal } from '../../base/terminal.ts';
+import { isWarning, type Note, type Terminal, type Warning } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { type Change, clusterPolicyOf, ignoreForbidden } from '../../cluster/objects.ts';
 import { findPolicy } from '../../cluster/policy-lookup.ts';
@@ -231,7 +231,7 @@ function reviewEffect(
   source: RuleSource,
   { edit, edited, reach, flattened }: RuleEffect,
   review: RuleRequest['review'],
-): { readonly warnings: readonly Prose[]; readonly withdrawn: readonly string[] } {
+): { readonly warnings: readonly (Prose | Warning)[]; readonly withdrawn: readonly string[] } {
   const before = toChangedPolicy(source, source.object, reach);
   const after = toChangedPolicy(source, edited ?? source.object, reach);
   if (edited === undefined && edit.plain.length === 0)
@@ -559,7 +559,7 @@ function* findWarnings(
   before: WorkloadPolicy,
   after: WorkloadPolicy,
   changes: readonly RuleChange[],
-): Generator<Prose> {
+): Generator<Prose | Warning> {
   for (const change of changes) yield* changeWarnings(change, allRules(after.spec));
   for (const { verb, container, settings } of changes) {
     const scope = { container: container === OTHER_CONTAINERS ? undefined : container };

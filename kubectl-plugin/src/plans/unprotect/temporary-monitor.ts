@@ -230,7 +230,7 @@ async function findClusterPauses(
 }
 
 /** Returns the exceptions of a policy, and adds its namespace to each that was not made for the whole cluster. */
-function listWithOrigins(
+export function listWithOrigins(
   { metadata, spec }: WorkloadPolicy,
   clusterPauses: ReadonlySet<string>,
 ): PolicyException[] {

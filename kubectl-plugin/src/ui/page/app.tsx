@@ -37,13 +37,13 @@ export function App() {
     scrollTo(0, 0);
     heading()?.focus({ preventScroll: true });
   }, [place]);
+  const rememberFocus = useFocusRecovery();
   useSearchKey(place);
 
   function close(outcome?: Outcome): void {
     setIntent(undefined);
     setResult(outcome);
     if (outcome) setApplied(applied + 1);
-    if (document.activeElement?.closest('main') === null) heading()?.focus();
   }
 
   /** Handles the link "Skip to content". Following the link would overwrite the URL fragment, which holds the route. */
@@ -58,7 +58,7 @@ export function App() {
         Skip to content
       </a>
       <TopBar frame={frame} route={route} isLive={failure === undefined} />
-      <main id="content" ref={main}>
+      <main id="content" ref={main} onFocusIn={rememberFocus}>
         {failure && (
           <p class="callout red" role="alert">
             <strong>What you see may be out of date.</strong> {failure}
@@ -146,6 +146,24 @@ function CurrentView({ view, namespace }: { view: View; namespace: string }) {
     case 'proposal':
       return <Proposal view={view} />;
   }
+}
+
+/**
+ * Keeps the place of a keyboard user when the focused element disappears, such as the button of a removed rule. The
+ * focus then moves to the nearest element around it that is still there. Returns the handler for `focusin`.
+ */
+function useFocusRecovery(): (event: FocusEvent) => void {
+  const focusedPath = useRef<readonly HTMLElement[]>([]);
+  useLayoutEffect(() => {
+    const [focused, ...around] = focusedPath.current;
+    if (focused?.isConnected !== false || document.activeElement !== document.body) return;
+    const remaining = around.find(({ isConnected }) => isConnected);
+    if (remaining?.hasAttribute('tabindex') === false) remaining.tabIndex = -1;
+    remaining?.focus({ preventScroll: true });
+  });
+  return (event) => {
+    focusedPath.current = event.composedPath().filter((each) => each instanceof HTMLElement);
+  };
 }
 
 /**

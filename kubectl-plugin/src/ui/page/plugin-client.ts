@@ -15,6 +15,13 @@ const PROGRESS_MS = 1_000;
 const VIEW_TIMEOUT_MS = 20_000;
 const PERMISSION_LIFETIME_MS = 30_000;
 
+const NOT_RECEIVED = 'The connection was lost before the plugin received the action.';
+const LOST_CONNECTION =
+  'The connection to the plugin is lost. The action goes on as long as the command runs in your terminal.';
+
+/** Thrown if a request gets no answer. Either the command has ended, or only the connection to it is interrupted. */
+class NoAnswerError extends Error {}
+
 /** The IDs of the actions that were applied from this page since it was loaded. */
 const ownRuns = new Set<string>();
 
@@ -30,9 +37,10 @@ async function request<Result>(path: string, init: RequestInit): Promise<Result>
   const headers = { authorization: `Bearer ${localStorage.getItem(TOKEN) ?? ''}` };
   const sentMs = performance.now();
   const response = await fetch(`/api/${path}`, { ...init, headers }).catch((cause: unknown) => {
-    throw new Error(`The plugin does not respond. Start it again with "${pluginPrefix()} ui"`, {
-      cause,
-    });
+    throw new NoAnswerError(
+      `The plugin does not respond. This page keeps trying to reach it. If the command in your terminal has ended, start it again with "${pluginPrefix()} ui"`,
+      { cause },
+    );
   });
   observeServerTime(Date.parse(response.headers.get('date') ?? ''), performance.now() - sentMs);
   if (response.status === 401)
@@ -55,31 +63,29 @@ export async function fetchWorkloads(route: Route): Promise<WorkloadList> {
   return await request(`workloads?${toQuery(route)}`, {});
 }
 
+/** Asks the plugin for the preview of an action. A failure is returned in `error`, not thrown. */
+export async function previewAction(action: Action): Promise<Outcome> {
+  return await post<Outcome>('preview', { action }).catch((error: unknown) => toFailure(error, []));
+}
+
 /**
- * Asks the plugin to preview an action, or to apply the previewed changes. A failure is returned in `error`, not
- * thrown.
+ * Asks the plugin to apply the previewed changes, and waits for the outcome, also across a lost connection. A failure is
+ * returned in `error`, not thrown.
  */
-export async function sendAction(
-  step: 'preview' | 'apply',
-  action: Action,
-  run?: { readonly id: string; readonly changes: Outcome['changes'] },
-): Promise<Outcome> {
-  if (run !== undefined) ownRuns.add(run.id);
+export async function applyAction(action: Action, id: string, changes: Outcome['changes']): Promise<Outcome> {
+  ownRuns.add(id);
   try {
-    return await post(step, { action, ...run });
+    return await post('apply', { action, id, changes });
   } catch (error) {
-    const written = step === 'apply' ? ['The plugin did not report what it has changed'] : [];
-    return {
-      output: [],
-      notes: [],
-      warnings: [],
-      shortfall: [],
-      diff: [],
-      changes: [],
-      written,
-      error: [describeError(error)],
-    };
+    const unreported = ['The plugin did not report what it has changed'];
+    const outcome = await fetchOutcome(id).catch((cause: unknown) => toFailure(cause, unreported));
+    return outcome ?? toFailure(error instanceof NoAnswerError ? NOT_RECEIVED : error, []);
   }
+}
+
+function toFailure(error: unknown, written: Outcome['written']): Outcome {
+  const lines = [describeError(error)];
+  return { output: [], notes: [], warnings: [], shortfall: [], diff: [], changes: [], written, error: lines };
 }
 
 /** Returns the running actions that were started in another tab, or before this page was reloaded. */
@@ -87,22 +93,33 @@ export function listOtherRuns(frame: Frame | undefined): readonly RunningAction[
   return frame?.running?.filter(({ id }) => !ownRuns.has(id)) ?? [];
 }
 
-/** Waits for the end of the running action `id`. Returns undefined if that action has already ended. */
+/**
+ * Waits for the end of the action `id`, and asks again whenever the connection is lost. Returns undefined if the plugin
+ * has never received that action.
+ */
 export async function fetchOutcome(id: string): Promise<Outcome | undefined> {
-  return (await post<{ outcome?: Outcome }>('outcome', { id })).outcome;
+  for (;;) {
+    try {
+      return (await post<{ outcome?: Outcome }>('outcome', { id })).outcome;
+    } catch (error) {
+      if (!(error instanceof NoAnswerError)) throw error;
+      await waitForRetry();
+    }
+  }
 }
 
-/**
- * Polls for the latest line of output of the running action `id`. Failed polls are ignored, because the request that
- * applies the action reports a failure of the plugin.
- */
+async function waitForRetry(): Promise<void> {
+  await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+}
+
+/** Polls for the latest line of output of the running action `id`. While polls fail, the line says so. */
 export function useProgress(id: string | undefined): string {
   const [line, setLine] = useState('');
   useEffect(() => {
     setLine('');
     if (id === undefined) return undefined;
     const poll = async () => setLine((await post<Progress>('progress', { id })).line);
-    const timer = setInterval(() => void poll().catch(() => undefined), PROGRESS_MS);
+    const timer = setInterval(() => void poll().catch(() => setLine(LOST_CONNECTION)), PROGRESS_MS);
     return () => clearInterval(timer);
   }, [id]);
   return line;
@@ -144,7 +161,7 @@ export function useFrame(route: Route): LiveFrame {
           if (left.signal.aborted) return;
           after = 0;
           setLive((previous) => ({ ...previous, error: describeError(error) }));
-          await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+          await waitForRetry();
         }
       }
     }

@@ -76,6 +76,8 @@ const CHECKS = {
     { namespace: dnsLabel, isManaged: flag },
     { workload: object({ kind: workloadKind, name: objectName() }, {}) },
   ),
+  /** Ends the temporary monitor mode of all namespaces of the cluster policy `name`. */
+  endClusterPause: object({ name: objectName() }, {}),
   promote: object({ ...place, mode }, { restrict: flag }),
   protectWorkloads: object({ workloads, mode }, {}),
   setMode: object({ ...place, mode }, {}),

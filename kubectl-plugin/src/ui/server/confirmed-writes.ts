@@ -1,5 +1,5 @@
 // Checks that the page applies the changes that the user saw. A preview records a digest of each write's diff, and the
-// real run refuses a write with another digest. The comment on `WriteGuard` names the exceptions.
+// real run refuses a write with another digest. The comment on `WriteGuard` names the exception.
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
@@ -49,9 +49,9 @@ export class StoppedError extends PluginError {
 
 /**
  * Wraps the API client for one action. During a preview, it turns each write into a dry run. When the action is
- * applied, it refuses each write that the preview did not show. The exceptions concern an object for which the user has
- * confirmed a write: that object may also be deleted, or get new `managedFields`. After the signal aborts, every call
- * of the client's `request` fails.
+ * applied, it refuses each write that the preview did not show. As an exception, an object for which the user has
+ * confirmed a write may also get new `managedFields`. After the signal aborts, every call of the client's `request`
+ * fails.
  */
 export class WriteGuard {
   /** The guarded client, through which the action must send all its requests. */
@@ -60,7 +60,7 @@ export class WriteGuard {
   readonly #phase: ActionPhase;
   readonly #signal: AbortSignal;
   /** The diff of each write. The key is the write's digest, so that a write retried after a conflict appears once. */
-  readonly #diffs = new Map<string, { readonly path: string; readonly lines: readonly DiffLine[] }>();
+  readonly #diffs = new Map<string, { readonly path: string; lines: readonly DiffLine[] }>();
   /** The object that was last read from each API path. A write to that path is compared with this object. */
   readonly #lastRead = new Map<string, unknown>();
   /**
@@ -80,8 +80,9 @@ export class WriteGuard {
 
   /** Returns the diff and the digests of the writes so far. With several writes, each diff starts with its API path. */
   writes(): Pick<Outcome, 'diff' | 'changes' | 'written'> {
-    const diff = [...this.#diffs.values()].flatMap(({ path, lines }): readonly DiffLine[] => {
-      if (this.#diffs.size === 1) return lines;
+    const shown = [...this.#diffs.values()].filter(({ lines }) => lines.length > 0);
+    const diff = shown.flatMap(({ path, lines }): readonly DiffLine[] => {
+      if (shown.length === 1) return lines;
       return [{ change: 'skipped', text: `# ${path.replace(/^.*?\/namespaces\//, '')}` }, ...lines];
     });
     return { diff, changes: [...this.#diffs.keys()], written: [...this.#written] };
@@ -91,15 +92,15 @@ export class WriteGuard {
     const { method = 'GET', path } = request;
     if (this.#signal.aborted) throw new StoppedError();
     if (method === 'GET') return await this.#read(request);
-    // `unprotect namespace` first updates a policy and then deletes it. The plan marks the deletion as `isDependent`,
-    // so a dry run skips it, and the preview has no digest for it. So accept the deletion if the user has confirmed a
-    // write to the same object.
-    if (method === 'DELETE' && this.#confirmedPaths.has(path)) return await this.#write(request);
     if (this.#isHandover(request))
       return this.#phase.kind === 'preview' ? request.body : await this.#inner.request(request);
 
     const lines = diffOfWrite(request, this.#lastRead.get(path));
-    const digest = hash('sha256', JSON.stringify([method, path, lines.filter(isChanged)]));
+    const isDeletion = method === 'DELETE';
+    // `unprotect namespace` first updates a policy and then deletes it. Only the deletion is worth showing. Its digest
+    // leaves out the lines, because the preview does not store the update, and so deletes other lines.
+    if (isDeletion) for (const earlier of this.#diffs.values()) if (earlier.path === path) earlier.lines = [];
+    const digest = hash('sha256', JSON.stringify([method, path, isDeletion || lines.filter(isChanged)]));
     this.#diffs.set(digest, { path, lines });
     if (this.#phase.kind === 'preview') return await this.#preview(request);
     // The preview did not show this write, so the object has changed since. For example, a proposal can learn a path
@@ -145,7 +146,11 @@ export class WriteGuard {
   }
 
   async #preview(request: ApiRequest): Promise<unknown> {
-    const response = await this.#inner.request({ ...request, query: { ...request.query, dryRun: 'All' } });
+    // The API server checks each dry run as if the earlier writes of the action had not happened. It would refuse to
+    // delete a policy that still applies to pods, and warn that a policy which is yet to be promoted does not exist.
+    if (request.method === 'DELETE') return undefined;
+    const query = { ...request.query, dryRun: 'All' };
+    const response = await this.#inner.request({ ...request, query, ignoresWarnings: true });
     if (request.method === 'PUT') this.#previewResults.set(request.path, response);
     return response;
   }

@@ -1,11 +1,11 @@
 import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
-import { hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
-import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { isClusterPause, isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';
 import { countKeys } from '@runtime-enforcer/api/base/counts';
-import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { isTrial, managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
@@ -20,6 +20,7 @@ import { StepListing } from '../../plans/steps/listed-steps.ts';
 import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
 import { STATES, type WorkloadRow, type WorkloadState } from '../../model/workload-row.ts';
 import { markVolumes } from '../../model/volume-states.ts';
+import { listWithOrigins } from '../../plans/unprotect/temporary-monitor.ts';
 import { groupViolations } from './violation-groups.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { Namespace } from '../../model/namespace.ts';
@@ -36,14 +37,16 @@ export interface ShownWorkload extends AdvisedWorkload {
   /** The name of the cluster policy that applies to the workload's namespace, if there is one. */
   readonly managedBy: string | undefined;
   /**
-   * The temporary monitor modes that cover the workload now, whether set for the workload or for its namespace. The
-   * list is empty if they have no effect, because another policy still protects every container of the workload.
+   * The temporary monitor modes that cover the workload now, whether set for the workload, its namespace or the
+   * cluster. The list is empty if they have no effect, because another policy still protects every container of the workload.
    */
   readonly openings: readonly TemporaryMonitor[];
 }
 
 /** A temporary monitor mode from `unprotect --for`. It is stored as an exception in each policy that it suspends. */
-export interface TemporaryMonitor {
+export type TemporaryMonitor = NamespacedMonitor | { readonly clusterPolicy: string };
+
+interface NamespacedMonitor {
   readonly namespace: string;
   /** The workload that is in monitor mode. It is absent if the whole namespace is in monitor mode. */
   readonly workload?: NonNullable<PolicyException['workload']>;
@@ -64,7 +67,7 @@ export function toNamespaceModel(contents: Namespace, clusterPolicies: readonly 
   const rows = withUnlistableNotes(steps.list(), policies).map((row): ShownWorkload => ({
     ...row,
     managedBy,
-    openings: row.openUntil === undefined ? [] : findOpenings(policies, row),
+    openings: row.openUntil === undefined ? [] : findOpenings(policies, clusterPolicies, row),
   }));
   const judged = contents.statesOf(pods);
   // Find the nodes that run pods but have no ready agent. A node may have been excluded from the agent's DaemonSet on
@@ -112,20 +115,32 @@ export function toNamespaceModel(contents: Namespace, clusterPolicies: readonly 
   };
 }
 
-function findOpenings(policies: readonly WorkloadPolicy[], row: WorkloadRow): TemporaryMonitor[] {
-  const byScope = new Map<string, TemporaryMonitor>();
+function findOpenings(
+  policies: readonly WorkloadPolicy[],
+  clusterPolicies: readonly ClusterWorkloadPolicy[],
+  row: WorkloadRow,
+): TemporaryMonitor[] {
+  const ofCluster: TemporaryMonitor[] = [];
+  const byScope = new Map<string, NamespacedMonitor>();
   for (const policy of policies) {
-    for (const exception of policy.spec.exceptions ?? []) {
-      const { workload } = exception;
+    const manager = managerOf(policy);
+    const source = clusterPolicies.find(({ metadata }) => metadata.name === manager);
+    const clusterPauses = new Set(source?.spec.exceptions.filter(isClusterPause).map(exceptionKey));
+    for (const exception of listWithOrigins(policy, clusterPauses)) {
+      const { namespace, workload } = exception;
       if (!isWholeScopeMonitor(exception) || hasEnded(exception, clusterNowMs())) continue;
       if (workload !== undefined && !isSameWorkload(workload, row)) continue;
+      if (namespace === undefined) {
+        if (manager !== undefined && !isTrial(policy)) ofCluster.push({ clusterPolicy: manager });
+        continue;
+      }
       const scope = workload === undefined ? 'namespace' : 'workload';
-      const isManaged = managerOf(policy) !== undefined || byScope.get(scope)?.isManaged === true;
-      const opening = { namespace: row.namespace, isManaged };
+      const isManaged = manager !== undefined || byScope.get(scope)?.isManaged === true;
+      const opening = { namespace, isManaged };
       byScope.set(scope, workload === undefined ? opening : { ...opening, workload });
     }
   }
-  return [...byScope.values()];
+  return [...byScope.values(), ...ofCluster];
 }
 
 /** Returns whether an exception is a temporary monitor mode (`unprotect --for`) for a whole workload or namespace. */

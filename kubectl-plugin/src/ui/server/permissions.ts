@@ -85,6 +85,7 @@ function writesOf(action: Action): readonly Write[] {
     case 'protectCluster':
       return [{ verb: action.name === undefined ? 'create' : 'update', resource: CLUSTER_POLICIES }];
     case 'adoptTrial':
+    case 'endClusterPause':
       return [{ verb: 'update', resource: CLUSTER_POLICIES }];
     case 'unprotectNamespace':
       return [

@@ -27,6 +27,9 @@ import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/clus
 import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
 import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { isClusterPause } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { formatRelative } from '../../base/duration.ts';
 import { type ObjectRef, statusErrorOf } from '../../cluster/objects.ts';
 import { containerNames } from '../../cluster/workloads.ts';
@@ -52,6 +55,8 @@ function describeUnreported(): string {
  */
 export interface PolicyRow extends ObjectRef {
   readonly mode: PolicyMode;
+  /** The end of the temporary monitor mode, if the whole policy is in one. */
+  readonly pausedUntil?: string | undefined;
   readonly role: PolicyRole;
   readonly rollout: ReturnType<typeof rolloutOf>;
   /** A phrase that says how widely the policy is loaded, such as `on 2 of 3 nodes`. It is empty if that is unknown. */
@@ -185,6 +190,7 @@ export function toPolicyRow(policy: WorkloadPolicy, { podCounts, outage }: Names
     namespace: metadata.namespace,
     name: metadata.name,
     mode: spec.mode,
+    pausedUntil: findPauseEnd(spec.exceptions),
     role: roleOf(policy),
     rollout: outage === undefined ? rolloutOf(policy) : 'notConfirmed',
     reach:
@@ -195,6 +201,14 @@ export function toPolicyRow(policy: WorkloadPolicy, { podCounts, outage }: Names
     managedBy,
     violations: statusErrorOf(policy) === undefined ? (status?.violations.length ?? 0) : null,
   };
+}
+
+/** Returns the end of the temporary monitor mode that suspends a whole policy now, if there is one. */
+function findPauseEnd(exceptions: readonly PolicyException[] = []): string | undefined {
+  const ends = exceptions
+    .filter((each) => isClusterPause(each) && !hasEnded(each, clusterNowMs()))
+    .flatMap(({ until }) => until ?? []);
+  return ends.sort((one, other) => Date.parse(one) - Date.parse(other)).at(-1);
 }
 
 function roleOf(policy: WorkloadPolicy): PolicyRow['role'] {
@@ -240,6 +254,7 @@ export function foldCopies(
       counts.every((each) => typeof each === 'number')
         ? counts.reduce((all, each) => all + each, 0)
         : undefined;
+    const pauseOfAll = managed.every(({ pausedUntil }) => pausedUntil) ? managed[0]?.pausedUntil : undefined;
     let rollout: PolicyRow['rollout'] = 'notConfirmed';
     if (hasFailed) rollout = 'failed';
     else if (isCopied && failed === 0 && ready === managed.length) rollout = 'ready';
@@ -249,6 +264,7 @@ export function foldCopies(
       managedBy: name,
       role: 'cluster',
       mode: source?.spec.mode ?? managed[0]?.mode ?? 'monitor',
+      pausedUntil: source ? findPauseEnd(source.spec.exceptions) : pauseOfAll,
       rollout,
       reach: `in ${isCopied ? ready : 0} of ${counted(managed.length, 'namespace')}`,
       pods: sum(managed.map(({ pods }) => pods)),

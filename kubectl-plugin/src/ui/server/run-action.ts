@@ -5,7 +5,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { isProse } from '../../base/prose.ts';
-import { PluginError } from '../../base/plugin-error.ts';
+import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import { type Line, toPlainText, toVerbatimLines } from '../../base/line.ts';
 import { reportError } from '../../base/error-text.ts';
 import type { Terminal } from '../../base/terminal.ts';
@@ -27,6 +27,7 @@ import { parseEntries, planProposalEdit } from '../../plans/proposals/proposal-e
 import { planNamespaceProtection } from '../../plans/protect/namespace-protection.ts';
 import { planClusterProtection } from '../../plans/protect/protection.ts';
 import { planRuleUpdate } from '../../plans/rules/rule-update.ts';
+import { planClusterPause } from '../../plans/unprotect/cluster-pause.ts';
 import { planClusterRelease } from '../../plans/unprotect/cluster-unprotection.ts';
 import { planNamespaceRelease } from '../../plans/unprotect/unprotection.ts';
 import {
@@ -157,6 +158,8 @@ function toPageLines(line: Line): string[] {
 }
 
 function describeFailure(error: unknown): string[] {
+  // The remedy of a UsageError says how to correct a command line.
+  if (error instanceof UsageError) return [`error: ${error.message}`];
   const remedy = error instanceof PluginError && !isProse(error.remedy) && error.remedy;
   const shown = remedy
     ? new PluginError(error.problem, { ...remedy, text: remedy.onPage ?? remedy.text })
@@ -194,8 +197,18 @@ async function* makePlans(
         const text = `Skipping ${counted(gone, 'violation')} that the policy ${place.namespace}/${place.name} no longer lists as active.`;
         yield { notes: [text], steps: [{ done: [text], would: [] }] };
       }
-      if (selected?.records[0] !== undefined)
-        yield planAcknowledgements(connection, [selected], action.reason, clusterNow());
+      if (selected?.records[0] === undefined) continue;
+      const { steps = [], ...plan } = planAcknowledgements(
+        connection,
+        [selected],
+        action.reason,
+        clusterNow(),
+      );
+      // The write is only a request to the controller, and the page does not wait for the controller.
+      const done = [
+        `Asked the controller to acknowledge ${counted(selected.records.length, 'violation')} of the policy ${place.namespace}/${place.name}.`,
+      ];
+      yield { ...plan, steps: steps.map((step) => ('write' in step ? { ...step, done } : step)) };
     }
   } else yield await makePlan(connection, action, terminal);
 }
@@ -215,6 +228,7 @@ async function makePlan(
     case 'withdrawException':
       return await planExceptionRemoval(connection, action);
     case 'closeOpening':
+    case 'endClusterPause':
       return await planClosing(connection, action);
     case 'editProposal': {
       const entries = parseEntries([action.executable], action.isPattern ? 'patterns' : 'paths');
@@ -236,8 +250,20 @@ async function makePlan(
       return await planClusterChange(connection, action);
     case 'protectNamespace':
       return await planNamespaceProtection(connection, [namespace], toRequest(action));
-    case 'unprotectNamespace':
-      return await planNamespaceRelease(connection, [namespace]);
+    case 'unprotectNamespace': {
+      const {
+        steps = [],
+        notes = [],
+        question = [],
+        ...plan
+      } = await planNamespaceRelease(connection, [namespace]);
+      return {
+        ...plan,
+        notes: [...question.slice(0, -1), ...notes],
+        // A dry run would skip the deletion of the policy, but the preview must show it.
+        steps: steps.map((step) => ('write' in step ? { ...step, isDependent: false } : step)),
+      };
+    }
   }
 }
 
@@ -265,21 +291,22 @@ async function planClusterChange(
 
 /**
  * Returns a plan to end a temporary monitor mode, like `unprotect --for 0`. That command writes both a cluster policy
- * and its copy in the namespace. This plan skips the second write, because the browser page could not preview it. The
- * controller updates the copy instead.
+ * and its copies in the namespaces. This plan skips the copies, because the browser page could not preview those writes.
+ * The controller updates the copies instead.
  */
 async function planClosing(
   connection: Connection,
-  { namespace, workload }: Extract<Action, { kind: 'closeOpening' }>,
+  action: Extract<Action, { kind: 'closeOpening' | 'endClusterPause' }>,
 ): Promise<Plan> {
-  const policies = await listPolicies(connection.client, namespace);
-  const { steps = [], ...plan } = await planTemporaryMonitor(
-    connection,
-    [{ namespace, workload, policies }],
-    { time: '0', reason: undefined },
-    [],
-  );
-  return { ...plan, steps: steps.filter((step) => !('isDependent' in step)) };
+  const request = { time: '0', reason: undefined };
+  const withoutCopies = ({ steps = [], ...plan }: Plan): Plan => ({
+    ...plan,
+    steps: steps.filter((step) => !('isDependent' in step)),
+  });
+  if (action.kind === 'endClusterPause')
+    return withoutCopies(await planClusterPause(connection, action.name, request));
+  const policies = await listPolicies(connection.client, action.namespace);
+  return withoutCopies(await planTemporaryMonitor(connection, [{ ...action, policies }], request, []));
 }
 
 async function planSelection(
@@ -335,6 +362,7 @@ interface Run {
   readonly stop: AbortController;
   readonly progress: { line: string };
   readonly outcome: Promise<Outcome>;
+  hasEnded: boolean;
 }
 
 function noteFailure({ note }: Pick<Terminal, 'note'>, { notes, error, written }: Outcome): void {
@@ -347,6 +375,7 @@ function noteFailure({ note }: Pick<Terminal, 'note'>, { notes, error, written }
  * `listRunning` returns the actions for selected workloads that have not ended, which can take many minutes.
  */
 export function createActionHandlers(target: ActionTarget, terminal: Pick<Terminal, 'note'>) {
+  // A run stays in this map after its end, so that a page which has lost its connection can still get the outcome.
   const runs = new Map<string, Run>();
   const actionIn = (body: unknown) => parseAction(fieldsOf(body).action);
   const runIn = (body: unknown) => runs.get(textOf(fieldsOf(body).id));
@@ -364,8 +393,10 @@ export function createActionHandlers(target: ActionTarget, terminal: Pick<Termin
         kind: 'apply',
         changes: listOf(changes),
       });
-      runs.set(textOf(id), { action, stop, progress, outcome });
-      const ended = await outcome.finally(() => runs.delete(textOf(id)));
+      const run = { action, stop, progress, outcome, hasEnded: false };
+      runs.set(textOf(id), run);
+      const ended = await outcome;
+      run.hasEnded = true;
       // The page may have been closed in the meantime, so the terminal shows a failure too.
       if (ended.error.length > 0) noteFailure(terminal, ended);
       return ended;
@@ -378,8 +409,8 @@ export function createActionHandlers(target: ActionTarget, terminal: Pick<Termin
     },
   };
   const listRunning = (): RunningAction[] =>
-    [...runs].flatMap(([id, { action, progress }]) =>
-      action.kind === 'protectWorkloads'
+    [...runs].flatMap(([id, { action, progress, hasEnded }]) =>
+      action.kind === 'protectWorkloads' && !hasEnded
         ? { id, mode: action.mode, workloads: action.workloads.length, ...progress }
         : [],
     );

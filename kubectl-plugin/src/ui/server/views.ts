@@ -119,6 +119,8 @@ function toView(snapshot: ClusterSnapshot, route: Route, scope: string) {
   switch (route.view) {
     case 'overview':
     case 'namespace':
+      if (route.namespace !== '' && !models.some(hasContents))
+        return missing(`No workload or policy was found in namespace ${route.namespace}.`);
       return { ...toOverview(models, route), ...toCommonPolicies(model, models, clusterPolicies) };
     case 'violations':
       return toViolationsView(models, route);
@@ -227,13 +229,17 @@ function policyRows(models: readonly NamespaceModel[]): readonly PolicyRow[] {
   return models.flatMap((model) => model.policies.map((policy) => toPolicyRow(policy, model)).sort(byName));
 }
 
+function hasContents({ rows, policies }: NamespaceModel): boolean {
+  return rows.length + policies.length > 0;
+}
+
 function toOverview(models: readonly NamespaceModel[], route: Route) {
   const rows = models.flatMap((model) => model.rows);
   const eligible = rows.filter(({ state }) => state !== 'exempt');
   const judged = rows.flatMap(({ readiness }) => readiness ?? []);
   const unprotected = ({ rows, counts }: NamespaceModel) => rows.length - counts.protected - counts.exempt;
   const namespaces = models
-    .filter(({ rows, policies }) => rows.length + policies.length > 0)
+    .filter(hasContents)
     .sort((one, other) => unprotected(other) - unprotected(one))
     .map(({ name, counts }) => ({ name, counts }));
   return {

@@ -22,6 +22,7 @@ import { findApplied } from '../../advice/outlets.ts';
 import type { NamespacePods } from '../../views/advice/attack-response.ts';
 import { describeNearby } from '../../views/violations/violation-evidence.ts';
 import { distinctViolations, workloadOfViolation } from '../../model/workload-rows.ts';
+import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
 import { formatArguments } from '../../output/shell-word.ts';
 import type { Action } from './actions.ts';
 import type { Paged } from './paging.ts';
@@ -140,6 +141,10 @@ function toGroup(
     mode: modes.find((mode) => mode === 'protect') ?? ('monitor' as const),
     /** The number of lines in the output of the command `violations` that this group combines. */
     size: rows.length,
+    /** Whether a user has acknowledged all these violations, but the controller has not processed that yet. */
+    isAcknowledging: all.every(({ source, record }) =>
+      source.metadata.annotations.has(`${ACKNOWLEDGE_ANNOTATION_PREFIX}${record.id}`),
+    ),
     executable: executable || 'further executables',
     /** The arguments of the latest exec, quoted for a shell, if the policy records them. */
     command: recorded.arguments && formatArguments(recorded),

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Action, DiffLine, Outcome, Plan, WorkloadRef } from '../../server/actions.ts';
-import { sendAction, stopRun, useProgress } from '../plugin-client.ts';
+import { applyAction, previewAction, stopRun, useProgress } from '../plugin-client.ts';
 import { Badges, Failure, toSentence, Warnings } from './elements.tsx';
 import { failureLines } from './results.tsx';
 import { counted } from '../../../output/named.ts';
@@ -80,7 +80,7 @@ export function ActionDialog({ intent, place, isOtherRunning, onClose }: ActionD
     if (!canConfirm) return;
     const id = crypto.randomUUID();
     setRun(id);
-    const outcome = await sendAction('apply', action, { id, changes: preview.outcome.changes });
+    const outcome = await applyAction(action, id, preview.outcome.changes);
     setRun(undefined);
     if (outcome.error.length > 0) {
       setFailed(outcome);
@@ -174,7 +174,7 @@ function usePreview(action: Action | undefined, attempt: number, delayMs: number
     if (action === undefined) return undefined;
     let isWanted = true;
     const load = async () => {
-      const outcome = await sendAction('preview', action);
+      const outcome = await previewAction(action);
       if (isWanted) setLoaded({ key, outcome });
     };
     const timer = setTimeout(() => void load(), delayMs);

@@ -1,4 +1,6 @@
 import type { ComponentChildren } from 'preact';
+import { clusterNowMs } from '../../../base/cluster-clock.ts';
+import { formatRelative } from '../../../base/duration.ts';
 import { counted } from '../../../output/named.ts';
 import { ROLLOUT_NAMES, SCOPE_NAMES } from '../../../views/words.ts';
 import type { NodeRow } from '../../server/namespace-model.ts';
@@ -14,7 +16,9 @@ const TONES: Readonly<Record<PolicyRow['rollout'], Tone>> = {
   failed: 'red',
 };
 
-function Mode({ mode }: Pick<PolicyRow, 'mode'>) {
+function Mode({ mode, pausedUntil }: Pick<PolicyRow, 'mode' | 'pausedUntil'>) {
+  if (mode === 'protect' && pausedUntil !== undefined)
+    return <Badge tone="amber">{`Monitor mode ends ${formatRelative(pausedUntil, clusterNowMs())}`}</Badge>;
   return <Badge tone={mode === 'protect' ? 'green' : 'blue'}>{capitalize(mode)} mode</Badge>;
 }
 
@@ -141,7 +145,7 @@ export function CommonPolicy(policy: PolicyRow) {
             label="Remove"
             subject={name}
             action={{ kind: 'unprotectNamespace', namespace }}
-            explanation="This policy stops applying to all pods of the namespace. Other policies of these pods stay in force. If the protect command created this policy, the policy and its recorded violations are deleted."
+            explanation="This policy stops applying to all pods of the namespace. Other policies of these pods stay in force."
           />
         )}
       </div>

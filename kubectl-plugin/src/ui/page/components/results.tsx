@@ -49,7 +49,7 @@ export function failureLines({ plan, notes, output, error }: Outcome): readonly 
 export function OtherRun({ run, onEnd }: { run: RunningAction; onEnd: (outcome: Outcome) => void }) {
   const { id, mode, workloads, line } = run;
   useEffect(() => {
-    // If the request fails, the page already says that the plugin does not respond.
+    // If the request fails, the request for the view fails too, and the page shows that error.
     fetchOutcome(id)
       .then((outcome) => outcome && onEnd(outcome))
       .catch(() => undefined);

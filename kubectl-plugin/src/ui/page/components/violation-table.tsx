@@ -1,4 +1,4 @@
-import { useEffect } from 'preact/hooks';
+import { useLayoutEffect } from 'preact/hooks';
 import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { AlarmSign } from '@runtime-enforcer/api/status/violations/violation-rank';
@@ -52,7 +52,10 @@ export function ViolationTable({ paged, reporting, isOfOneWorkload = false }: Vi
   // table shows every violation, since a selected row may also be on another page or hidden by a filter.
   const { search, only } = currentRoute();
   const isWhole = paged.rows.length === paged.total && search + only === '';
-  useEffect(() => {
+  useLayoutEffect(() => {
+    // A selected row gains the violations of further pods, and Acknowledge must cover what the row shows now.
+    const shown = paged.rows.filter(selection.has);
+    if (shown.length > 0) selection.add(shown);
     const gone = selection.rows.filter(({ key }) => !paged.rows.some((row) => row.key === key));
     if (isWhole && gone.length > 0) selection.remove(gone);
   }, [paged]);
@@ -122,6 +125,7 @@ function Executable({ group, disclosure }: { group: ViolationGroup; disclosure: 
         <code>{executable}</code>
       </button>
       <Signs group={group} />
+      {group.isAcknowledging && <Badge tone="violet">acknowledgement pending</Badge>}
       {command && <code class="muted arguments">{command}</code>}
     </div>
   );
@@ -224,7 +228,7 @@ function Acknowledge(props: { groups: readonly ViolationGroup[]; subject: string
       label="Acknowledge"
       action={{ kind: 'acknowledge', policies, reason: '' }}
       input={{ field: 'reason', label: 'Reason' }}
-      explanation="An acknowledged violation leaves this list. Your name and your reason are recorded. The allow-list does not change."
+      explanation="The violation leaves this list when the controller has processed the acknowledgement. Your name and your reason are recorded. The allow-list does not change."
       details={
         groups.length > 1 && (
           <ul class="chosen">

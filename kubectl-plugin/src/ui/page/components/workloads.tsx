@@ -4,7 +4,7 @@ import { formatRelative } from '../../../base/duration.ts';
 import { counted } from '../../../output/named.ts';
 import { describeReadiness } from '../../../forecast/readiness-report.ts';
 import { SCOPE_NAMES } from '../../../views/words.ts';
-import type { WorkloadRef } from '../../server/actions.ts';
+import type { Action, WorkloadRef } from '../../server/actions.ts';
 import type { Paged } from '../../server/paging.ts';
 import type { TemporaryMonitor, ShownWorkload } from '../../server/namespace-model.ts';
 import type { WorkloadList } from '../../server/views.ts';
@@ -149,19 +149,29 @@ export function describeNote(...args: Parameters<typeof explainState>): string {
 }
 
 /** Renders a button that ends a temporary monitor mode early, in every policy that it affects. */
-export function EndMonitorButton({ namespace, workload, isManaged }: TemporaryMonitor) {
-  const scope = workload ? `${workload.kind} ${namespace}/${workload.name}` : `namespace ${namespace}`;
-  const action = { kind: 'closeOpening', namespace, isManaged } as const;
+export function EndMonitorButton(monitor: TemporaryMonitor) {
+  const { scope, action } = toEnding(monitor);
   return (
     <ActionButton
       look="quiet"
-      label="End"
+      label={'clusterPolicy' in monitor ? 'End everywhere' : 'End'}
       subject={`temporary monitor mode for ${scope}`}
-      action={workload ? { ...action, workload } : action}
+      action={action}
       explanation={`This ends the temporary monitor mode of ${scope}. Violations are then denied again, unless monitor mode also applies for another reason. Programs that already run are not stopped.`}
       isPreviewFolded
     />
   );
+}
+
+function toEnding(monitor: TemporaryMonitor): { readonly scope: string; readonly action: Action } {
+  if ('clusterPolicy' in monitor) {
+    const name = monitor.clusterPolicy;
+    return { scope: `all namespaces of ${name}`, action: { kind: 'endClusterPause', name } };
+  }
+  const { namespace, workload, isManaged } = monitor;
+  const action = { kind: 'closeOpening', namespace, isManaged } as const;
+  if (workload === undefined) return { scope: `namespace ${namespace}`, action };
+  return { scope: `${workload.kind} ${namespace}/${workload.name}`, action: { ...action, workload } };
 }
 
 /**
@@ -196,6 +206,26 @@ export function AllowList({ namespace, state, policies, proposal, unboundPolicy,
       ))}
       {proposal && <a href={toHref({ view: 'proposal', namespace, name: proposal })}>Review proposal</a>}
     </p>
+  );
+}
+
+/** Offers to bind a workload to the policy that was made for it, if the workload does not use that policy yet. */
+export function Unbound({ namespace, kind, name, unboundPolicy }: ShownWorkload) {
+  if (unboundPolicy === undefined) return null;
+  const workload = `${kind}/${name}`;
+  return (
+    <div class="callout amber spread">
+      <p>
+        <strong>One step is left.</strong> {kind} {name} does not use the policy {unboundPolicy} yet.
+      </p>
+      <ActionButton
+        look="primary"
+        label="Bind"
+        subject={workload}
+        action={{ kind: 'bind', namespace, name: unboundPolicy, workload }}
+        explanation="This adds a label that names the policy to the pod template of the workload."
+      />
+    </div>
   );
 }
 

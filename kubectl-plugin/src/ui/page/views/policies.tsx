@@ -1,7 +1,6 @@
 import { counted } from '../../../output/named.ts';
 import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
 import { SCOPE_NAMES } from '../../../views/words.ts';
-import type { WorkloadRow } from '../../../model/workload-row.ts';
 import { ActionButton } from '../components/action-button.tsx';
 import {
   ModeSwitch,
@@ -24,7 +23,7 @@ import {
 import { Search, Table } from '../components/lists.tsx';
 import { RulesCard } from '../components/rules.tsx';
 import { ViolationTable } from '../components/violation-table.tsx';
-import { EndMonitorButton, WorkloadTable } from '../components/workloads.tsx';
+import { EndMonitorButton, Unbound, WorkloadTable } from '../components/workloads.tsx';
 import { NextProposal } from './proposal.tsx';
 import type { ViewOf } from '../../server/views.ts';
 import type { ExceptionRow, PolicyRow } from '../../server/policy-view.ts';
@@ -61,7 +60,7 @@ export function Policy({ view }: { view: ViewOf<'policy'> }) {
     <>
       <PolicyHeading view={view} />
       {view.unbound.map((workload) => (
-        <Unbound workload={workload} policy={policy.name} />
+        <Unbound {...workload} />
       ))}
       <Warnings texts={view.warnings} />
       <div class="columns">
@@ -163,24 +162,6 @@ function AcknowledgedViolations({ view: { acknowledged } }: { view: ViewOf<'poli
         ))}
       </ul>
     </Card>
-  );
-}
-
-function Unbound({ workload: { namespace, kind, name }, policy }: { workload: WorkloadRow; policy: string }) {
-  const workload = `${kind}/${name}`;
-  return (
-    <div class="callout amber spread">
-      <p>
-        <strong>One step is left.</strong> {kind} {name} does not use this policy yet.
-      </p>
-      <ActionButton
-        look="primary"
-        label="Bind"
-        subject={workload}
-        action={{ kind: 'bind', namespace, name: policy, workload }}
-        explanation="This adds a label that names the policy to the pod template of the workload."
-      />
-    </div>
   );
 }
 
@@ -341,6 +322,7 @@ function Coverage({ containers, isBetweenRuns }: Pick<ExceptionRow, 'containers'
 
 function WithdrawButton({ row }: { row: ExceptionRow }) {
   const { kind, policy: name, namespace, key, trial = false } = row;
+  if (row.isClosable && namespace === undefined) return <EndMonitorButton clusterPolicy={name} />;
   if (row.isClosable && namespace !== undefined) {
     const opening = { namespace, isManaged: kind === 'ClusterWorkloadPolicy' };
     return <EndMonitorButton {...(row.workload ? { ...opening, workload: row.workload } : opening)} />;

@@ -9,6 +9,7 @@ import {
   MonitorBadge,
   ProtectWorkloads,
   Readiness,
+  Unbound,
 } from '../components/workloads.tsx';
 import type { ViewOf } from '../../server/views.ts';
 
@@ -31,6 +32,7 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
       >
         {hasStep && <ProtectWorkloads workloads={[workload]} />}
       </Heading>
+      <Unbound {...workload} />
       {workload.readiness?.step !== undefined && (
         <Card title="Next step">
           <div class="padded">
