@@ -1,4 +1,5 @@
 // `workloads`, `doctor` and the page show the verdict of the preview, and who waits.
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { expect, it } from 'vitest';
 import type { ListedWorkload } from '../../kubectl-plugin/src/forecast/listed-workload.ts';
@@ -133,4 +134,47 @@ it('says that the states are not verified if the user may not list Events', asyn
   for (const command of commands)
     expect((await cluster.tryRun(command)).stderr).toContain('warning: you may not list Events');
   expect((await listRows(cluster))['quiet']?.note).toContain('not verified: you may not list Events');
+});
+
+it('does not call a workload protected if its rules need overlayfs and the user may not list Events', async () => {
+  const cluster = await startCluster();
+  for (const [name, drift] of [
+    ['listed', 'Allow'],
+    ['compared', 'Deny'],
+  ] as const) {
+    const rulesByContainer = { app: { executables: { allowed: ['/app/server'], drift } } };
+    const spec = { mode: 'protect', rulesByContainer };
+    await cluster.apply({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name }, spec });
+    (await cluster.deploy(name, { policy: name })).exec('/tmp/miner', { fileState: 'Created' });
+  }
+  await cluster.untilQuiet();
+  const explain = async (name: string) => (await cluster.tryRun(`explain deploy/${name} /usr/bin/id`)).stdout;
+  const withEvents = await listRows(cluster);
+  expect(withEvents).toMatchObject({ listed: { state: 'protected' }, compared: { state: 'protected' } });
+  expect(await explain('compared')).toMatch(/^Denied: /m);
+
+  cluster.api.intercept = (_moment, { path }, user) => {
+    if (user === 'alice' && path.endsWith('/events')) throw new ApiError(path, 403, { reason: 'Forbidden' });
+  };
+  const { listed, compared } = await listRows(cluster);
+  expect(listed?.state).toBe('protected');
+  expect(compared).toMatchObject({ state: 'unknown', nextStep: withEvents['compared']?.nextStep });
+  expect(compared?.note).toMatch(/overlayfs.*you may not list Events/);
+  expect((await cluster.tryRun('status --pods')).stdout).toMatch(/compared.*not confirmed: .*overlayfs/);
+  expect(await explain('listed')).toMatch(/^Denied: /m);
+  expect(await explain('compared')).toMatch(/^Not confirmed: .*overlayfs/m);
+});
+
+it("switches a workload's own policy to protect mode although its state is not confirmed without Events", async () => {
+  const cluster = await startCluster({ learning: true });
+  await cluster.deploy('web');
+  await cluster.untilQuiet();
+  await cluster.run('protect deploy/web --yes');
+  await cluster.run('protect cluster --mode protect --yes');
+  cluster.api.intercept = (_moment, { path }, user) => {
+    if (user === 'alice' && path.endsWith('/events')) throw new ApiError(path, 403, { reason: 'Forbidden' });
+  };
+  expect((await listRows(cluster))['web']?.state).toBe('unknown');
+  await cluster.run('protect deploy/web --mode protect --yes');
+  expect(cluster.policy('deploy-web')).toMatchObject({ spec: { mode: 'protect' } });
 });

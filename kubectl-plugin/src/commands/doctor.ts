@@ -78,7 +78,8 @@ const examineInstallation: Examine = async ({ connect }, options) => {
   const isOfNodes = findings.some(({ check, severity }) => AGENT_CHECKS.has(check) && severity !== 'note');
   if (isOfNodes) return { findings, lines: [...startupLines(facts), ...runtimeLines(facts)] };
   const waiting = itemsOf(facts.pods).filter(
-    ({ state, enforcement }) => state === 'unknown' && enforcement.state !== 'finished',
+    ({ state, noteKind, enforcement }) =>
+      state === 'unknown' && noteKind !== 'hiddenEvents' && enforcement.state !== 'finished',
   );
   const isQuiet = waiting.length === 0 || findings.some(({ severity }) => severity === 'error');
   const rollout = `A rollout is in progress, so the nodes have not yet confirmed the policies of ${counted(waiting.length, 'pod')}.`;

@@ -216,6 +216,7 @@ async function readExec(
     container,
     containerId: workload ? undefined : running?.containerID,
     unchecked: uncheckedReason(pod, container, events),
+    areEventsHidden: events === undefined,
     path,
     caller,
     command: command.length === 0 ? undefined : command,

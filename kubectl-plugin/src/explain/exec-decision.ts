@@ -31,6 +31,7 @@ import { provisionalWorkload } from '@runtime-enforcer/api/resources/pod-workloa
 import { subjectOf, type ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { JointDecision } from '@runtime-enforcer/api/policy/matcher';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import { findOverlayDoubt } from '@runtime-enforcer/api/status/workloads/workload-state';
 
 export interface ExecDecision {
   /** What the node's kernel would do with the exec, or `notConfirmed` if that is not known. */
@@ -112,7 +113,8 @@ export function decideExec(exec: ExecQuery): ExecDecision {
     ? undefined
     : (findExclusionProblem(enforcement, exec.policies) ??
       findEnforcementProblem(enforcement, enforced) ??
-      findFormerProblem(enforcement));
+      findFormerProblem(enforcement) ??
+      (byPolicy === 'denied' ? findOverlayDoubt(exec, applied) : undefined));
   const nodeEffect = nodeEffectOf(exec, enforcementProblem);
 
   const fileAssumption = findFileAssumption(known, exec, applied);

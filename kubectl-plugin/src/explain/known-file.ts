@@ -41,6 +41,8 @@ export interface ExecQuery extends FileFacts, EnforcementFacts {
   readonly containerId?: string | undefined;
   /** The agent's message, if it reports that it cannot check the container. */
   readonly unchecked?: string | undefined;
+  /** Set if the user may not list Events, so that `unchecked` may be missing. */
+  readonly areEventsHidden?: boolean;
   /** The path of the program, as the user typed it or as a violation shows it. */
   readonly path: string;
   readonly caller?: ExecCaller | undefined;

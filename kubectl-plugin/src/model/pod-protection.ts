@@ -125,6 +125,7 @@ export function assessPods(facts: ProtectionFacts): readonly PodAndState[] {
         selectedExclusion: findSelectedExclusion(pod),
         former: former.get(namespace),
         problem: findPodProblem(containers, events),
+        areEventsHidden: containerEvents === undefined,
         gateRefusal,
         outage,
         nowMs,

@@ -2,8 +2,14 @@
 // text can quote a tenant's path. The browser page loads this file too.
 
 export interface WorkloadNote {
-  /** Set for the remarks that `workloads` also prints as a warning, or that the browser page shows in another way. */
-  readonly kind?: 'monitorEnd' | 'uncheckedStart' | 'unlistable' | 'waitsForAgent' | undefined;
+  /** Set for the remarks that code treats specially, for example by also printing them as a warning. */
+  readonly kind?:
+    | 'monitorEnd'
+    | 'hiddenEvents'
+    | 'uncheckedStart'
+    | 'unlistable'
+    | 'waitsForAgent'
+    | undefined;
   /** A part of a sentence. It is empty if there is nothing to say. */
   readonly text: string;
   /** A form of `text` that fits a table cell of the browser page. */

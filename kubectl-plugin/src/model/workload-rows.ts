@@ -15,7 +15,7 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violations/violation-rows';
 import { leastClosed, leastProtected } from '@runtime-enforcer/api/status/workloads/workload-state';
 import type { Pod } from '../base/kube-types.ts';
-import { formatNotes, type WorkloadNote } from './workload-notes.ts';
+import { formatNotes, hasNote, type WorkloadNote } from './workload-notes.ts';
 import type { WorkloadPolicyUse, WorkloadRow } from './workload-row.ts';
 import { describeUncheckedStarts, type PodAndState } from './pod-protection.ts';
 import { mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
@@ -133,7 +133,9 @@ function toRow(workload: Workload, facts: RowFacts): Pick<WorkloadDetails, 'row'
   const isInUse = policies.some((each) => each.name === intendedName);
   const unboundPolicy = isBindable && !isInUse ? intendedName : undefined;
 
-  const least = leastProtected(judged);
+  // A doubt about a protected pod must not hide a pod that is known to be less protected.
+  const known = leastProtected(judged.filter(({ noteKind }) => noteKind !== 'hiddenEvents'));
+  const least = known === undefined || known.state === 'protected' ? leastProtected(judged) : known;
   let { state, note }: Pick<WorkloadRow, 'state' | 'note'> = least ?? { state: 'withoutPolicy', note: '' };
   if (state === 'withoutPolicy' && note === '') {
     if (proposal !== undefined) state = 'learning';
@@ -202,6 +204,14 @@ function allowListOf(
 /** Returns the policy, unless it has `binding.namespaceDefault` or `binding.allPods`. */
 function ifExplicit(policy: WorkloadPolicy | undefined): WorkloadPolicy | undefined {
   return policy && !isImplicit(policy) ? policy : undefined;
+}
+
+/**
+ * Returns the state by which to choose a workload's next step. A user who may not list Events gets the same steps as
+ * any other user, although the state of a protected workload may be shown as not confirmed.
+ */
+export function assumedStateOf(workload: WorkloadDetails): WorkloadRow['state'] {
+  return hasNote(workload, 'hiddenEvents') ? 'protected' : workload.row.state;
 }
 
 /** Returns one note for all containers of these pods that ran unchecked at their start, if there are any. */

@@ -18,7 +18,7 @@ import { shortList } from '../../output/named.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { describeMissedContainers } from '../../model/missed-containers.ts';
 import { summarizeProposal } from '../../review/proposal-summary.ts';
-import type { WorkloadDetails } from '../../model/workload-rows.ts';
+import { assumedStateOf, type WorkloadDetails } from '../../model/workload-rows.ts';
 import { containerNames } from '../../cluster/workloads.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
@@ -351,7 +351,7 @@ function findProtectStep(workload: WorkloadDetails): WorkloadStep {
   const { row, own } = workload;
   if (own === undefined || own.spec.mode === 'protect') return undefined;
   const { metadata } = own;
-  if (row.state === 'notEnforceable' || (row.state === 'unknown' && row.pods > 0))
+  if (row.state === 'notEnforceable' || (assumedStateOf(workload) === 'unknown' && row.pods > 0))
     return manual(row.note, { kind: 'status' });
   if (!isReported(own)) {
     const reason = statusErrorOf(own)

@@ -5,7 +5,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { findNeededRestart, toWaitingFacts } from './waiting-choice.ts';
 import { restartOf } from '../../views/workloads/restart.ts';
 import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
-import type { WorkloadDetails } from '../../model/workload-rows.ts';
+import { assumedStateOf, type WorkloadDetails } from '../../model/workload-rows.ts';
 import {
   findBinding,
   findCauseStep,
@@ -26,7 +26,7 @@ interface ChoiceFacts {
 /** Returns the next step for a workload, whatever its risk is, or undefined if no command helps. */
 export function chooseNextStep(workload: WorkloadDetails, facts: ChoiceFacts): Step | undefined {
   const { row, own, intended } = workload;
-  const { state } = row;
+  const state = assumedStateOf(workload);
   const { violations, verdict } = facts;
   if (state === 'exempt') return undefined;
   if (state === 'notEnforceable' || state === 'unknown') return findCauseStep(workload);

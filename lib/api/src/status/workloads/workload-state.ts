@@ -3,7 +3,7 @@
 import { type AppliedPolicy, type NamespacePolicies, selectPolicies } from '../../policy/applied-policies.ts';
 import type { GateRefusal } from '../../resources/container-event.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
-import { hasConditions, isEnabled } from '../../resources/rule-settings.ts';
+import { comparesWithImage, hasConditions, isEnabled, SWITCH_NAMES } from '../../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import {
   type EnforcementProblem,
@@ -48,6 +48,8 @@ export interface PodFacts extends EnforcementFacts {
   readonly problem: string | undefined;
   /** Set if one of the containers has not run since the gate refused it. */
   readonly gateRefusal?: GateRefusal | undefined;
+  /** Set if the agent's Events cannot be read, so that `problem` may be missing. */
+  readonly areEventsHidden?: boolean;
   readonly nowMs: number;
 }
 
@@ -60,8 +62,11 @@ export interface ExplainedState<State = PodState> {
   readonly state: State;
   /** An explanation of the state for the user, or an empty string. */
   readonly note: string;
-  /** Set if `note` only says when a temporary monitor mode ends, or that a pod waits for its node's agent. */
-  readonly noteKind?: 'monitorEnd' | 'waitsForAgent';
+  /**
+   * Set if `note` only says when a temporary monitor mode ends, that a pod waits for its node's agent, or that only
+   * Events could confirm its protection.
+   */
+  readonly noteKind?: 'monitorEnd' | 'waitsForAgent' | 'hiddenEvents';
 }
 
 export interface StateOfPod extends ExplainedState {
@@ -152,7 +157,32 @@ export function stateOfPod(
     findEnforcementProblem(enforcement, listPoliciesToConfirm(named, containers));
   if (enforcementProblem !== undefined) return toProblemVerdict(enforcementProblem);
   const byRules = judgeRules(containers);
-  return byRules.state === 'protected' ? toVerdict('protected') : toUnprotectedVerdict(byRules);
+  if (byRules.state !== 'protected') return toUnprotectedVerdict(byRules);
+  const doubt = findOverlayDoubt(
+    pod,
+    containers.flatMap(({ enforced }) => enforced),
+  );
+  return doubt === undefined
+    ? toVerdict('protected')
+    : { ...toProblemVerdict(doubt), noteKind: 'hiddenEvents' };
+}
+
+/**
+ * Returns a problem if a policy compares files with the image, and Events cannot be read. Such a rule needs the
+ * container's root to be an overlay file system, and only an Event shows that the root of a running container is not.
+ */
+export function findOverlayDoubt(
+  { node, areEventsHidden }: Pick<PodFacts, 'node' | 'areEventsHidden'>,
+  applied: readonly AppliedPolicy[],
+): EnforcementProblem | undefined {
+  if (areEventsHidden !== true || node === undefined) return undefined;
+  const needsOverlay = ({ role, rules }: AppliedPolicy): boolean =>
+    role !== 'trial' &&
+    SWITCH_NAMES.some((name) => comparesWithImage(name) && isEnabled(rules.executables, name));
+  if (!applied.some(needsOverlay)) return undefined;
+  const note =
+    'the rules work only on overlayfs, and you may not list Events, which would show whether the node uses it';
+  return { kind: 'notConfirmed', note };
 }
 
 interface JudgedContainer {
