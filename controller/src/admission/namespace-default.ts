@@ -18,8 +18,8 @@ export interface ImplicitPolicies {
 
 /**
  * Returns the names of the namespace's own policies that apply to the pod without being named in its label, such as a
- * policy with `binding.namespaceDefault`. For a pod with a policy label, the namespace's default policy is left out,
- * although it applies to the containers that the named policy does not restrict.
+ * policy with `binding.namespaceDefault`. The default policy also applies to the containers that the policy
+ * in the pod's label does not restrict, but that is detected only if the caller passes that policy as `named`.
  *
  * The result decides whether a pod without a policy label may be created in a namespace with the label
  * `require-policy`. A cluster policy does not meet that requirement, so cluster policies and their trials are left out.
@@ -28,11 +28,12 @@ export function findCoveringPolicies(
   { metadata, spec }: KubeObject,
   { namespace, ownNamespace }: { readonly namespace: string; readonly ownNamespace: string },
   policies: NamespacePolicies,
+  named?: WorkloadPolicy,
 ): string[] {
   const labels = new Map(Object.entries(metadata.labels ?? {}));
   const pod = { labels, isProductPod: isProductPod({ namespace, labels }, new Set([ownNamespace])) };
   return Array.from(containersOf(spec).keys())
-    .flatMap((container) => selectPolicies({ ...pod, container }, undefined, policies).applied)
+    .flatMap((container) => selectPolicies({ ...pod, container }, named, policies).applied)
     .filter(({ role }) => role !== 'cluster' && role !== 'trial')
     .map(({ policy }) => policy.metadata.name);
 }

@@ -1,10 +1,13 @@
 // The webhook that keeps a policy from being deleted while pods or pod templates use it.
 
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
+import { readController } from '@runtime-enforcer/api/resources/pod-workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
-  BUILT_IN_TYPES,
+  customKind,
   findWorkloadType,
   type WorkloadType,
 } from '@runtime-enforcer/api/resources/workload-type';
@@ -16,7 +19,8 @@ import { collectionPath, NAMESPACES, objectPath, PODS } from '@runtime-enforcer/
 import { readPolicy } from '../status/known-policy.ts';
 import { type Admit, ALLOWED, refused } from './admission-review.ts';
 import { findCoveringPolicies, type ImplicitPolicies } from './namespace-default.ts';
-import { findNamingWorkloads } from './naming-workloads.ts';
+import type { KnownPolicies } from './known-policies.ts';
+import { NamingWorkloads } from './naming-workloads.ts';
 
 /** The most pods or workloads that the message names when a deletion is refused. */
 const MAX_NAMES = 10;
@@ -30,7 +34,7 @@ const NOT_FINISHED = 'status.phase!=Succeeded,status.phase!=Failed';
  * error instead of a separate warning, because Argo CD shows no warnings.
  */
 const ORDER_REMEDY =
-  'Without the policy, their containers could not start, so delete or unbind the workload first. If one manifest contains the workload and the policy, put the policy last. With Flux, remove the workload in one commit and the policy in the next. With Argo CD, add the sync option PruneLast=true';
+  'If one manifest contains the workload and the policy, put the policy last. With Flux, remove the workload in one commit and the policy in the next. With Argo CD, add the sync option PruneLast=true';
 const DEFAULT_REMEDY =
   "The policy is the namespace's default, so first remove its field spec.binding.namespaceDefault. If the policy is in git, remove the field in one commit and delete the policy in the next";
 
@@ -48,39 +52,51 @@ const DEFAULT_REMEDY =
  */
 export function createPolicyDeletionAdmission(
   client: ApiClient,
-  types = BUILT_IN_TYPES,
-  { implicitIn, ownNamespace }: ImplicitPolicies = { implicitIn: () => [], ownNamespace: '' },
+  types: readonly WorkloadType[],
+  { implicitIn, ownNamespace, read }: ImplicitPolicies & Pick<KnownPolicies, 'read'>,
 ): Admit {
+  const workloads = new NamingWorkloads(client, types);
   return async ({ operation, oldObject, name: requested, namespace }, signal) => {
     const name = oldObject?.metadata.name ?? requested;
     if (operation !== 'DELETE' || name === '') return ALLOWED;
-    const isDeleted = createDeletionCheck({ client, types, namespace, signal });
+    const { isDeleted, operatorOf } = createOwnerReader({ client, types, namespace, signal });
     const policy = oldObject && (await readPolicy(oldObject));
     const others = implicitIn(namespace).filter(({ metadata }) => metadata.name !== name);
     const implicit = summarizePolicies(policy ? [policy, ...others] : others);
     const isDefault = implicit.namespaceDefault?.metadata.name === name;
     const isForAll = implicit.namespaceWide?.metadata.name === name;
     const withoutAllPods = { ...implicit, namespaceWide: undefined };
-    const isBound = (pod: KubeObject): boolean =>
-      pod.metadata.labels?.[POLICY_LABEL] === name ||
-      findCoveringPolicies(pod, { namespace, ownNamespace }, withoutAllPods).includes(name);
+    const named = new Map<string, Promise<WorkloadPolicy | undefined>>();
+    async function isBound(pod: KubeObject): Promise<boolean> {
+      const binding = readPolicyBinding(new Map(Object.entries(pod.metadata.labels ?? {})));
+      const label = binding.kind === 'policy' ? binding.policyName : undefined;
+      if (label === name) return true;
+      const own =
+        label === undefined
+          ? undefined
+          : await named.getOrInsertComputed(label, () => read(namespace, label, signal));
+      return findCoveringPolicies(pod, { namespace, ownNamespace }, withoutAllPods, own).includes(name);
+    }
     const selector = isDefault ? undefined : `${POLICY_LABEL}=${name}`;
-    const isUsing = async (pod: KubeObject): Promise<boolean> => isBound(pod) && !(await isDeleted(pod));
+    const isUsing = async (pod: KubeObject): Promise<boolean> =>
+      (await isBound(pod)) && !(await isDeleted(pod));
     const using = await usingPods(client, namespace, selector, isUsing, signal);
     if (await isEnding(client, namespace, signal)) return ALLOWED;
     const title = `WorkloadPolicy ${quote(name)}`;
     const refuse = (use: string, remedy: string) =>
       refused(403, `cannot delete ${title} while ${use}. ${remedy}`);
-    if (using.names.length > 0)
-      return refuse(describeUse('pod(s)', using, namespace), isDefault ? DEFAULT_REMEDY : ORDER_REMEDY);
-
-    const names: string[] = [];
-    for (const type of types) {
-      for (const workload of await findNamingWorkloads(type, { client, namespace, policyName: name, signal }))
-        if (!(await isDeleted(workload))) names.push(`${type.kind} ${workload.metadata.name}`);
+    if (using.objects.length > 0) {
+      const remedy = isDefault ? DEFAULT_REMEDY : describeOrder(using.objects, operatorOf);
+      return refuse(describeUse('pod(s)', using, namespace), remedy);
     }
-    if (names.length > 0)
-      return refuse(describeUse('pod template(s)', { names, isMore: false }, namespace), ORDER_REMEDY);
+
+    const objects: KubeObject[] = [];
+    for (const workload of await workloads.find(namespace, signal))
+      if (workload.policyName === name && !(await isDeleted(workload))) objects.push(workload);
+    if (objects.length > 0) {
+      const use = describeUse('pod template(s)', { objects, isMore: false }, namespace);
+      return refuse(use, describeOrder(objects, operatorOf));
+    }
     if (!isForAll) return ALLOWED;
     return {
       ...ALLOWED,
@@ -89,16 +105,32 @@ export function createPolicyDeletionAdmission(
   };
 }
 
-function describeUse(what: string, { names, isMore }: Users, namespace: string): string {
-  const count = names.length;
-  const shown = names.slice(0, MAX_NAMES).join(', ');
+/** Says what to remove before the policy. If an operator's object controls a workload, that is the object. */
+function describeOrder(users: readonly KubeObject[], operatorOf: OwnerReader['operatorOf']): string {
+  const owners = new Set(users.slice(0, MAX_NAMES).map(operatorOf));
+  const steps = owners.delete(undefined) ? ['delete or unbind the workload first'] : [];
+  if (owners.size > 0) {
+    const names = [...owners].join(', ');
+    steps.push(
+      `first delete or change ${names}, whose operator would undo a change to the workload itself. When the operator has removed the workload, repeat this deletion`,
+    );
+  }
+  return `Without the policy, their containers could not start, so ${steps.join(', and ')}. ${ORDER_REMEDY}`;
+}
+
+function describeUse(what: string, { objects, isMore }: Users, namespace: string): string {
+  const count = objects.length;
+  const toName = ({ kind, metadata }: KubeObject) =>
+    kind === undefined ? metadata.name : `${kind} ${metadata.name}`;
+  const shown = objects.slice(0, MAX_NAMES).map(toName).join(', ');
   const use = `${isMore ? 'more than ' : ''}${count} ${what} in namespace ${quote(namespace)} still use it: ${shown}`;
   if (count <= MAX_NAMES) return use;
   return `${use} (and ${isMore ? 'at least ' : ''}${count - MAX_NAMES} more)`;
 }
 
 interface Users {
-  readonly names: readonly string[];
+  /** The objects, with only their names and owners. A workload also has its `kind`. */
+  readonly objects: readonly KubeObject[];
   readonly isMore: boolean;
 }
 
@@ -109,7 +141,7 @@ async function usingPods(
   isUsing: (pod: KubeObject) => Promise<boolean>,
   signal: AbortSignal,
 ): Promise<Users> {
-  const names: string[] = [];
+  const objects: KubeObject[] = [];
   let continueToken: string | undefined;
   do {
     const page = await client.request({
@@ -124,12 +156,14 @@ async function usingPods(
     });
     const { items, metadata } = isJsonObject(page) ? page : {};
     for (const pod of Array.isArray(items) ? (items as unknown[]) : []) {
-      if (isKubeObject(pod) && (await isUsing(pod))) names.push(pod.metadata.name);
+      if (!isKubeObject(pod) || !(await isUsing(pod))) continue;
+      const { name, ownerReferences } = pod.metadata;
+      objects.push({ metadata: { name, ownerReferences } });
     }
     const next = isJsonObject(metadata) ? metadata['continue'] : undefined;
     continueToken = typeof next === 'string' && next !== '' ? next : undefined;
-  } while (continueToken !== undefined && names.length < MAX_COUNTED);
-  return { names, isMore: continueToken !== undefined };
+  } while (continueToken !== undefined && objects.length < MAX_COUNTED);
+  return { objects, isMore: continueToken !== undefined };
 }
 
 async function isEnding(client: ApiClient, namespace: string, signal: AbortSignal): Promise<boolean> {
@@ -143,19 +177,30 @@ async function isEnding(client: ApiClient, namespace: string, signal: AbortSigna
 /** The fields of an owner reference that are always present, because the API server requires them. */
 type OwnerReference = Readonly<Record<'apiVersion' | 'kind' | 'name' | 'uid', string>>;
 
+interface OwnerReader {
+  /** Whether a pod or a workload is being deleted, or the garbage collector is about to delete it. */
+  readonly isDeleted: (object: KubeObject) => Promise<boolean>;
+  /**
+   * Returns the custom resource at the top of an object's controllers, such as `Cache sessions`, if there is one. It
+   * follows only the owners that `isDeleted` has read.
+   */
+  readonly operatorOf: (object: KubeObject) => string | undefined;
+}
+
 /**
- * Creates a function that says whether a pod or a workload is being deleted, or the garbage collector is about to delete
- * it. An owner whose kind is not in `types` is assumed to exist. The function caches its answers, so use it for only one
- * request, and for one object at a time.
+ * Follows owner references. An owner whose kind is not in `types` is assumed to exist. The functions cache what they
+ * read, so use them for only one request, and for one object at a time.
  */
-function createDeletionCheck(options: {
+function createOwnerReader(options: {
   readonly client: ApiClient;
   readonly types: readonly WorkloadType[];
   readonly namespace: string;
   readonly signal: AbortSignal;
-}): (object: KubeObject) => Promise<boolean> {
+}): OwnerReader {
   const { client, types, namespace, signal } = options;
   const verdicts = new Map<string, boolean>();
+  /** The controller of each owner that has been read, by the owner's UID. */
+  const controllers = new Map<string, ReturnType<typeof readController>>();
 
   async function isDeleted({ metadata }: KubeObject): Promise<boolean> {
     if (metadata['deletionTimestamp'] !== undefined) return true;
@@ -187,10 +232,22 @@ function createDeletionCheck(options: {
     }
     if (!isKubeObject(owner)) return false;
     if (owner.metadata.uid !== uid) return true;
+    controllers.set(uid, readController(owner.metadata));
     // An owner that is deleted with `--cascade=orphan` has the finalizer `orphan`, and its pods keep running.
     const finalizers = (owner.metadata['finalizers'] ?? []) as readonly string[];
     return !finalizers.includes('orphan') && (await isDeleted(owner));
   }
 
-  return isDeleted;
+  function operatorOf({ metadata }: KubeObject): string | undefined {
+    let top = readController(metadata);
+    // The set ends the loop if objects own each other in a cycle.
+    const seen = new Set<string>();
+    while (top !== undefined && !seen.has(top.uid)) {
+      seen.add(top.uid);
+      top = controllers.get(top.uid) ?? top;
+    }
+    return top !== undefined && customKind(top) !== undefined ? `${top.kind} ${top.name}` : undefined;
+  }
+
+  return { isDeleted, operatorOf };
 }

@@ -1,4 +1,5 @@
 import { API_VERSION, POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { BUILT_IN_TYPES } from '@runtime-enforcer/api/resources/workload-type';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
@@ -168,7 +169,8 @@ describe('deletion of a policy', () => {
       api.put(path(`web-${index}`), { metadata: { labels: { [POLICY_LABEL]: 'deploy-web' } } });
     }
     api.put(path('other'), { metadata: { labels: { [POLICY_LABEL]: 'deploy-db' } } });
-    const verdict = judge(createPolicyDeletionAdmission(api.client), {
+    const policies = { implicitIn: () => [], ownNamespace: '', read: () => Promise.resolve(undefined) };
+    const verdict = judge(createPolicyDeletionAdmission(api.client, BUILT_IN_TYPES, policies), {
       operation: 'DELETE',
       oldObject: { metadata: { name: 'deploy-web' } },
     });

@@ -46,7 +46,7 @@ export function createWebhooks(options: {
     ],
     [
       '/validate-runtimeenforcer-kubewarden-io-v1alpha1-workloadpolicy',
-      createPolicyDeletionAdmission(client, types, implicit),
+      createPolicyDeletionAdmission(client, types, { ...implicit, read: policies.read }),
     ],
     ['/mutate-namespace-default', createNamespaceDefaultAdmission(implicit)],
     [
