@@ -94,7 +94,9 @@ it.each([
   expect(exported.code, exported.stderr).toBe(0);
   expect(exported.stdout).not.toBe((await cluster.tryRun('export deploy-web --proposals')).stdout);
   await cluster.run(`promote deploy-web ${choices} --yes`);
-  expect((await cluster.tryRun('export')).stdout).toBe(exported.stdout);
+  expect((await cluster.tryRun('export')).stdout).toBe(
+    exported.stdout.replace(/ {2}annotations:\n.*exported-from: .*\n/, ''),
+  );
   // The options would not apply to the policy.
   expect(await cluster.tryRun(`export deploy-web --proposals ${choices}`)).toMatchObject({
     code: 1,

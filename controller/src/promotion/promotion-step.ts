@@ -71,8 +71,8 @@ const NOTHING: PromotionResult = { outcome: 'nothing' };
 /**
  * Promotes one proposal if it has the promote label: creates the policy, and then deletes the proposal. If the process
  * dies between these two writes, the next attempt recognizes the policy by its label `PROMOTED_FROM_LABEL`, and only
- * deletes the proposal. Such a policy also ends a proposal without the promote label. In both cases, the policy must list
- * all paths of the proposal, because a policy that was exported from another cluster has `PROMOTED_FROM_LABEL` too.
+ * deletes the proposal. Such a policy also ends a proposal without the promote label. In both cases, the policy must cover
+ * the proposal (see `coversProposal`), because a policy that was exported from another cluster has `PROMOTED_FROM_LABEL` too.
  * @throws ApiError or ConnectionError if the attempt should be repeated
  */
 export async function promotionStep(
@@ -156,7 +156,7 @@ export async function promotionStep(
     return { outcome: 'failed', failure, isNew };
   }
 
-  /** Deletes the proposal if the policy lists all its paths. Returns undefined if the policy lacks a path. */
+  /** Deletes the proposal if the policy covers it, and otherwise returns undefined. */
   async function removeIfCovered(policy: KubeObject): Promise<PromotionResult | undefined> {
     const current = await read(client, WORKLOAD_POLICY_PROPOSALS, proposal, signal);
     // The proposal may be deleted already: after a promotion, the cache can show the new policy before it shows the

@@ -3,8 +3,9 @@ import { escapeLine } from '../base/line.ts';
 import { plugin } from '../base/command.ts';
 import { prose } from '../base/prose.ts';
 import { describeListedCredentials } from '../rules/listed-credentials.ts';
+import { toProposalVersion } from '@runtime-enforcer/api/learning/covered-proposal';
 import { promote, shortName } from '@runtime-enforcer/api/learning/promotion';
-import { POLICY_NAME_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
+import { EXPORTED_FROM_ANNOTATION, POLICY_NAME_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import { toExported } from '../cluster/exported-policy.ts';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -224,7 +225,11 @@ async function toPolicy(
     notes = result.notes;
     if (result.tool !== undefined) notes.push(`${describeCommit(result.tool, policy.metadata.name)}.`);
   }
-  const promoted = workloadPolicyObject(policy) as KubeObject;
+  const annotations = new Map([[EXPORTED_FROM_ANNOTATION, toProposalVersion(proposalOf(object))]]);
+  const promoted = workloadPolicyObject({
+    ...policy,
+    metadata: { ...policy.metadata, annotations },
+  }) as KubeObject;
   if (existing.has(objectKey(promoted)))
     throw new PluginError('a policy with the same name already exists', 'choose another name with --name');
   warnOfGaps(terminal, object, gaps);

@@ -22,6 +22,8 @@ export const POLICY_NAME_ANNOTATION = `${GROUP}/policy-name`;
 export const PROMOTE_LABEL = `${GROUP}/promote`;
 /** Policy label: the proposal from which the policy was promoted, shortened with `shortName` to fit a label. */
 export const PROMOTED_FROM_LABEL = `${GROUP}/promoted-from`;
+/** Policy annotation: the version of the proposal from which `export` made the policy's file, as `UID/GENERATION`. */
+export const EXPORTED_FROM_ANNOTATION = `${GROUP}/exported-from`;
 /** Policy label: marks a WorkloadPolicy as the copy of a cluster policy. The value is the cluster policy's name. */
 export const CLUSTER_POLICY_LABEL = `${GROUP}/cluster-policy`;
 /** Policy annotation: a JSON summary of what learning had observed when the policy was promoted from its proposal. */
