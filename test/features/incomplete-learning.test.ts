@@ -107,3 +107,38 @@ it('reports a probe that has not run in an export without options', async () => 
     'shop/deploy-web: learning is incomplete: probe or hook not seen',
   );
 });
+
+it('refuses protect mode for a full proposal, until it has room and the workload has restarted', async () => {
+  const cluster = await startCluster({ learning: true });
+  const web = await cluster.deploy('web');
+  const tools = Array.from({ length: 100 }, (_, index) => `/opt/tools/${index}`);
+  for (const path of [...tools, CONVERT]) web.exec(path, { isForked: true });
+  await cluster.untilQuiet();
+  const promote = (options = '') =>
+    cluster.tryRun(`promote deploy-web --mode protect --dry-run ${options}`.trim());
+  const refusal = { code: 1, stderr: expect.stringContaining('has reached its size limit') as unknown };
+  expect(await promote()).toMatchObject(refusal);
+  expect(await promote('--yes')).toMatchObject({ code: 0 });
+  await cluster.run('promote deploy-web --mode monitor --dry-run');
+
+  await web.rollOut();
+  web.exec(CONVERT, { isForked: true });
+  await cluster.advance('2m');
+  expect(await promote()).toMatchObject(refusal);
+
+  // A path that has run recently, and that the user then removes, must not keep the proposal full.
+  web.exec('/opt/tools/0', { isForked: true });
+  await cluster.advance('1m');
+  await cluster.run(['proposal', 'deny', 'deploy-web', 'app', ...tools.slice(0, 10)]);
+  // A probe may run the entrypoint's program again, which is no start.
+  web.exec('/app/server', { isForked: true });
+  await cluster.advance('2m');
+  expect(await promote()).toMatchObject(refusal);
+
+  await web.rollOut();
+  web.exec(CONVERT, { isForked: true });
+  await cluster.advance('2m');
+  await cluster.run('promote deploy-web --mode protect');
+  await cluster.run('bind deploy/web deploy-web --yes');
+  expect(web.exec(CONVERT)).toBe('allowed');
+});

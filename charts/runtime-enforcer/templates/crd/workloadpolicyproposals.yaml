@@ -352,5 +352,11 @@ spec:
                                 could not find the program.
                               maxLength: 256
                 conditions: {{- include "runtime-enforcer.schema.conditions" . | nindent 18 }}
+                lastFullTimestamp:
+                  type: string
+                  format: date-time
+                  description: >-
+                    When a program last did not fit into the proposal. The condition Full is removed when the proposal
+                    has room, and every container has started since this time.
                 mergedFrom: {{- include "runtime-enforcer.schema.mergedFrom" . | nindent 18 }}
 {{- end }}

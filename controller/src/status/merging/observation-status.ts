@@ -4,10 +4,13 @@ import { setCondition } from '@runtime-enforcer/api/resources/condition';
 import {
   addPaths,
   FULL,
+  FULL_CONDITION,
   mergeObservation,
   pathKey,
   boundedObservations,
 } from '@runtime-enforcer/api/learning/learned-paths';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import { MAX_CONTAINERS } from '@runtime-enforcer/api/resources/limits';
 import {
   advancePositions,
@@ -24,6 +27,12 @@ import type { Writable } from '@runtime-enforcer/api/base/writable';
 
 /** The highest count that an observation can reach. Further execs no longer increase it. */
 const MAX_COUNT = 2 ** 52;
+
+/** A proposal has room if this path of a further container fits into it. */
+const FURTHER_PATH = {
+  containerName: 'further-container',
+  executablePath: '/usr/bin/program' as ExecutablePath,
+};
 
 /**
  * An agent's report of one observed exec. `observation.count` is a running total, so the number of new execs is that
@@ -97,6 +106,42 @@ export function proposalStatus(
     conditions: isFull ? setCondition(before.conditions, FULL, now) : before.conditions,
     mergedFrom: advancePositions(needed, moved),
   };
+  if (isFull) status.lastFullTimestamp = now;
   if (hooks.size > 0) status.hookCommands = [...hooks.values()].slice(-MAX_CONTAINERS);
   return status;
+}
+
+/**
+ * Removes the condition `Full` once learning has made up for the programs that did not fit. For that, the proposal must
+ * have room, and every container must have started since a program last did not fit.
+ * @param createdAtMs returns the creation time of a pod that is still running, or undefined for any other pod
+ */
+export function clearFull(
+  { rulesByContainer }: WorkloadPolicyProposal['spec'],
+  status: ProposalStatus,
+  now: string,
+  createdAtMs: (podName: string) => number | undefined,
+): ProposalStatus {
+  if (!status.conditions.some(({ type }) => type === FULL_CONDITION)) return status;
+  // Releases up to 0.10.0 stored no time, so a program may have been left out until now.
+  const { lastFullTimestamp = now, ...others } = status;
+  const fullMs = Date.parse(lastFullTimestamp);
+  const isComplete = (container: string): boolean => {
+    const own = status.observations.filter(
+      (each) => each.containerName === container && each.foreignRoot !== true,
+    );
+    const starts = own.filter(({ callers = [] }) => callers.some(({ caller }) => caller === FIRST_PROGRAM));
+    const startMs = Math.max(...starts.map(({ lastSeen }) => Date.parse(lastSeen)));
+    // The agent may have left a program of that start out just before a user made room.
+    const sinceStart = own.filter(({ lastSeen }) => Date.parse(lastSeen) >= startMs);
+    return startMs > fullMs && addPaths(rulesByContainer, sinceStart).added.length === 0;
+  };
+  // A probe can run the program of the entrypoint again, so a recent exec alone does not prove a start.
+  const hasOldPod = status.observations.some(({ pods }) =>
+    pods.some((name) => (createdAtMs(name) ?? Infinity) < fullMs),
+  );
+  const hasRoom = addPaths(rulesByContainer, [FURTHER_PATH]).refused.length === 0;
+  if (!hasRoom || hasOldPod || !rulesByContainer.keys().every(isComplete))
+    return { ...status, lastFullTimestamp };
+  return { ...others, conditions: status.conditions.filter(({ type }) => type !== FULL_CONDITION) };
 }

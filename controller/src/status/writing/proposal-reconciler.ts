@@ -1,9 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { containersNeedingHostFiles, mergeTraits } from '@runtime-enforcer/api/learning/learned-paths';
+import {
+  containersNeedingHostFiles,
+  FULL_CONDITION,
+  mergeTraits,
+} from '@runtime-enforcer/api/learning/learned-paths';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
-import { type ObservationEntry, proposalStatus } from '../merging/observation-status.ts';
+import { clearFull, type ObservationEntry, proposalStatus } from '../merging/observation-status.ts';
 import { isObject } from '@runtime-enforcer/api/schema/validators';
 import {
   parseWorkloadPolicyProposal,
@@ -14,6 +18,7 @@ import { ignoreOutdated } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
 import { readObject } from '@runtime-enforcer/kube/read-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { conditionsOf } from '../../promotion/proposal-summary.ts';
 import { validateObservation } from '../agents/entry-validation.ts';
 import type { PendingEntry } from '../agents/pending-entries.ts';
 import type { PodIndex } from '../pods/pod-index.ts';
@@ -35,7 +40,10 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
       transform: (object) => ({ object: withoutManagedFields(object) }),
     }),
     keyOf: ({ namespace, proposal }) => `${namespace}/${proposal}`,
-    isIncomplete: (key) => hasHostFiles(writer.store.get(key)?.object),
+    isIncomplete(key) {
+      const object = writer.store.get(key)?.object;
+      return object !== undefined && (hasHostFiles(object) || isFull(object));
+    },
     async reconcile(key, { object }, signal) {
       // `allowHostFiles` must run before the status is updated. Its patch of the spec requires the cached resource
       // version, and would fail after the status update has changed that version.
@@ -62,16 +70,23 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
         ...batch,
         entries: batch.entries.map((entry) => toObservationEntry(entry, pods)),
       }));
+      const createdAtMs = (podName: string): number | undefined => {
+        const podKey = `${object.metadata.namespace}/${podName}`;
+        const pod = pods.uidOf(podKey) === undefined ? undefined : pods.find(podKey);
+        return pod?.isFinished === false ? pod.createdAt : undefined;
+      };
       await writer.update(object, validated, signal, (current) => {
         const proposal = parseProposal(current);
-        const status = proposalStatus(proposal, batches, now, (nodeName) => agents.has(nodeName));
+        const merged = proposalStatus(proposal, batches, now, (nodeName) => agents.has(nodeName));
+        const status = clearFull(proposal.spec, merged, now, createdAtMs);
         const isSame = isDeepStrictEqual(status, proposal.status ?? proposalStatus(proposal, [], now));
         return { status: isSame ? undefined : status };
       });
       const hasNewHostFiles = validated.some(({ entries }) =>
         entries.some(({ value }) => value.foreignRoot === true),
       );
-      return isWaiting || hasNewHostFiles ? context.intervalMs : undefined;
+      // A full proposal is checked again, because nothing else reports that the workload's last old pod has ended.
+      return isWaiting || hasNewHostFiles || isFull(object) ? context.intervalMs : undefined;
     },
   });
   return writer;
@@ -98,9 +113,12 @@ async function findReplacedUids(
   return others;
 }
 
+function isFull(proposal: KubeObject): boolean {
+  return conditionsOf(proposal).some(({ type }) => type === FULL_CONDITION);
+}
+
 /** Returns whether a proposal's status says that a container ran a file of the host. It avoids parsing the proposal. */
-function hasHostFiles(proposal: KubeObject | undefined): boolean {
-  const status = proposal?.['status'];
+function hasHostFiles({ status }: KubeObject): boolean {
   const observations = isObject(status) ? status['observations'] : undefined;
   return (
     Array.isArray(observations) && observations.some((each) => isObject(each) && each['foreignRoot'] === true)

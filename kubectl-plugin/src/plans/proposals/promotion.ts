@@ -116,8 +116,10 @@ export async function planPromotion(
     current,
     { ...promotion, mode },
   );
-  if (promotion.mode === 'protect' && promotion.insists !== true)
+  if (promotion.mode === 'protect' && promotion.insists !== true) {
     await refuseUnseenStart(connection.reader, title, proposal);
+    if (findings.containers.some(({ full }) => full)) throw toFullRefusal(title, proposal);
+  }
   // Write the stricter rules and the promote label in a single update. With two updates, the controller could promote
   // the proposal before it has the rules.
   const write = async () =>
@@ -149,6 +151,19 @@ export async function planPromotion(
     ],
     next: [...describeUnusualPaths(strengthened, policy), ...describeNextStep(proposal, policy, tool)],
   };
+}
+
+function toFullRefusal(title: string, { metadata }: WorkloadPolicyProposal): PluginError {
+  const advice =
+    'To complete the proposal, remove paths or replace them with a pattern, and then restart the workload. Or begin in monitor mode, which reports the missing programs and denies nothing.';
+  return new PluginError(
+    `${title} was not promoted, because it has reached its size limit, and protect mode would deny the programs that did not fit`,
+    {
+      text: `${advice} To switch to protect mode anyway, run the command with --yes.`,
+      onPage: advice,
+      commands: [plugin`promote ${metadata.name} -n ${metadata.namespace} --deny-drift --mode monitor`],
+    },
+  );
 }
 
 /**

@@ -89,7 +89,7 @@ export const FULL = {
   reason: 'PathLimitReached',
   message:
     `The proposal has reached a limit: ${MAX_LEARNED_PATHS} paths, ${MAX_LEARNED_BYTES / 1024} KiB of text ` +
-    `or ${MAX_CONTAINERS} containers. Add the missing executables manually.`,
+    `or ${MAX_CONTAINERS} containers. Remove paths or replace them with a pattern, and then restart the workload.`,
 } as const;
 
 /** Creates a proposal without paths. If `owner` is given, the owner reference has only a kind and a name. */

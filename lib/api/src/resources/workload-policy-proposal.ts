@@ -217,6 +217,8 @@ export const proposalStatus = withDefaults(
         max: MAX_CONTAINERS,
       }),
       conditions,
+      /** When a program last did not fit. It is set only while the proposal has the condition `Full`. */
+      lastFullTimestamp: timestamp,
       /** How far the reports of each agent have been counted into `observations`. */
       mergedFrom: mergePositions,
     },
