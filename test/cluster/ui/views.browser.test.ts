@@ -118,7 +118,7 @@ describe('the views', () => {
     await see('Failed', row('node-1'));
     await page.goBack();
     await press('deploy-cart');
-    await see('Found running', row('/app/exporter'));
+    await see('found running', row('/app/exporter'));
     await press('Switch to protect');
     await see('/app/exporter', dialog);
     await see('mode: monitor', dialog.getByRole('deletion'));

@@ -10,7 +10,6 @@ import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { type CheckedContainers, listCheckedContainers } from '../../model/exception-coverage.ts';
 import { isFinished } from '../../base/kube-types.ts';
 import { listReadiness } from '../../forecast/listed-readiness.ts';
 import { withUnlistableNotes } from '../../forecast/unlistable-workloads.ts';
@@ -80,7 +79,6 @@ export function toNamespaceModel(contents: Namespace, clusterPolicies: readonly 
     .map(({ nodeName }) => nodeName)
     .filter((name) => name !== '' && agentNodes?.has(name) === false)
     .map((name) => ({ name, code: 'Missing', message: 'no agent is ready on the node' }));
-  let checked: CheckedContainers | undefined;
   return {
     namespace: contents,
     name: contents.name,
@@ -98,15 +96,6 @@ export function toNamespaceModel(contents: Namespace, clusterPolicies: readonly 
     implicit: [clusterWide, namespaceWide, namespaceDefault].filter((each) => each !== undefined),
     /** The number of pods that use each policy, or undefined if the user may not see pods. */
     podCounts: contents.pods && countPodsByPolicy(judged),
-    /**
-     * Returns the containers that policies check, or undefined if the user may not see pods. The list is computed on
-     * first use, because it is needed only to count the containers that an exception covers.
-     */
-    checkedContainers: () => {
-      if (contents.pods === undefined) return undefined;
-      checked ??= listCheckedContainers([contents]);
-      return checked;
-    },
     violations: groupViolations(
       policies.filter(isReadable).map((policy) => markVolumes(contents, policy)),
       contents.pods && new Map(pods.map((pod) => [pod.metadata.name, pod])),

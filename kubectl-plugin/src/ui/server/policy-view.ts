@@ -17,8 +17,8 @@ import {
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { plugin } from '../../base/command.ts';
 import { formatProse, prose } from '../../base/prose.ts';
-import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
-import { describeFile, describeSource } from '../../forecast/denial-causes.ts';
+import { oncePerObject } from '../../base/memoize.ts';
+import { listDeniedFiles } from '../../views/advice/denial-warning.ts';
 import { forecastSwitch } from '../../forecast/forecast.ts';
 import { isReported, rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -36,7 +36,7 @@ import { containerNames } from '../../cluster/workloads.ts';
 import { counted } from '../../output/named.ts';
 import { isWholeScopeMonitor, type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
-import { type ExceptionHolder, findCovered } from '../../model/exception-coverage.ts';
+import { type ExceptionHolder, findCovered, listCheckedContainers } from '../../model/exception-coverage.ts';
 import type { Route } from './route.ts';
 import { describeEffects, describeSwitches } from './rule-effects.ts';
 import type { ViolationGroup } from './violation-groups.ts';
@@ -88,25 +88,10 @@ export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page
       page,
     ),
     unbound: rows.filter(({ unboundPolicy }) => unboundPolicy === metadata.name),
-    denied: listDenied(policy, model),
+    denied: listDeniedFiles(forecastSwitch(model.namespace, policy)),
     acknowledged: status?.acknowledgedViolations ?? [],
     exceptions: listOwnExceptions(policy, model),
   };
-}
-
-/** Lists the files that the policy denies in protect mode, each with its container and with how the exec is known. */
-function listDenied(policy: WorkloadPolicy, { namespace }: NamespaceModel) {
-  const byFile = Map.groupBy(forecastSwitch(namespace, policy), ({ exec }) => pathKey(exec));
-  return [...byFile.values()].flatMap((denials) => {
-    const first = denials.find(({ source }) => source === 'violation') ?? denials[0];
-    if (first === undefined) return [];
-    return {
-      container: first.exec.containerName,
-      executable: describeFile(first),
-      source: describeSource(first, denials),
-      wasRunning: denials.some(({ exec }) => exec.origin === 'snapshot'),
-    };
-  });
 }
 
 function listOwnExceptions(policy: WorkloadPolicy, model: NamespaceModel): ExceptionRow[] {
@@ -118,6 +103,10 @@ function listOwnExceptions(policy: WorkloadPolicy, model: NamespaceModel): Excep
     return { ...row, isCopy: manager !== undefined };
   });
 }
+
+const checkedContainersOf = oncePerObject(({ namespace }: NamespaceModel) =>
+  listCheckedContainers([namespace]),
+);
 
 /**
  * Counts the containers that an exception covers, in the same way as the command `policy exceptions`. Returns undefined
@@ -131,9 +120,8 @@ function countCovered(
   let count = 0;
   for (const model of models) {
     if (exception.namespace !== undefined && exception.namespace !== model.name) continue;
-    const containers = model.checkedContainers();
-    if (containers === undefined) return undefined;
-    count += findCovered(containers, holder, exception).length;
+    if (model.namespace.pods === undefined) return undefined;
+    count += findCovered(checkedContainersOf(model), holder, exception).length;
   }
   return count;
 }

@@ -2,6 +2,7 @@
 import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
 import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
+import { groupsOf } from '../../base/groups.ts';
 import { indentLine, type Line } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { type Denial, isNew } from '../../forecast/forecast.ts';
@@ -48,21 +49,24 @@ function listByPlace(denials: readonly Denial[]): Line[] {
   ]);
 }
 
+/** Describes each denied file once for its container. `remarks` says how the exec is known, and when it is denied. */
+export function listDeniedFiles(denials: readonly Denial[]) {
+  return groupsOf(denials, ({ exec }) => pathKey(exec)).map((ofFile) => {
+    const first = ofFile.find(({ source }) => source === 'violation') ?? ofFile[0];
+    const remarks = [describeSource(first, ofFile)];
+    if (ofFile.every(({ role }) => role === 'session')) remarks.push('only through kubectl exec');
+    if (ofFile.every(({ begins }) => begins === 'later'))
+      remarks.push('allowed until a temporary exception ends');
+    return { container: first.exec.containerName, file: describeFile(first), remarks: remarks.join(', ') };
+  });
+}
+
 /** Returns a line for each file that is denied in one container, and for each recorded shell command. */
 function describeDenials(denials: readonly Denial[]): Line[] {
   const hasCommand = ({ exec }: Denial): boolean =>
     exec.arguments !== undefined && hasShellName(exec.executablePath, 'restricted');
   const files = denials.filter((each) => !hasCommand(each) || each.reason !== 'Caller');
-  const lines: Line[] = [];
-  for (const [, ofFile] of Map.groupBy(files, ({ exec }) => pathKey(exec))) {
-    const first = ofFile.find(({ source }) => source === 'violation') ?? ofFile[0];
-    if (first === undefined) continue;
-    const parts = [describeFile(first), describeSource(first, ofFile)];
-    if (ofFile.every(({ role }) => role === 'session')) parts.push('only through kubectl exec');
-    if (ofFile.every(({ begins }) => begins === 'later'))
-      parts.push('allowed until a temporary exception ends');
-    lines.push(parts.join(', '));
-  }
+  const lines: Line[] = listDeniedFiles(files).map(({ file, remarks }) => `${file}, ${remarks}`);
   for (const { exec } of denials.filter(hasCommand))
     lines.push(toShellCommandLine(`${shellCommandOf(exec) ?? ''}${exec.argumentsTruncated ? '…' : ''}`));
   return lines;

@@ -131,17 +131,12 @@ function DeniedPrograms({ view: { policy, denied } }: { view: ViewOf<'policy'> }
         <p class="empty">
           {policy.violations === null
             ? 'The status of this policy cannot be read.'
-            : 'The nodes have reported no such program.'}
+            : 'No such program is known.'}
         </p>
       )}
       <ul class="rows">
-        {denied.map(({ executable, container, source, wasRunning }) => (
-          <Item
-            title={<Path path={executable} />}
-            note={wasRunning ? `Container ${container}` : `Container ${container} · ${source}`}
-          >
-            {wasRunning && <Badge tone="amber">Found running</Badge>}
-          </Item>
+        {denied.map(({ file, container, remarks }) => (
+          <Item title={<Path path={file} />} note={`Container ${container} · ${remarks}`} />
         ))}
       </ul>
     </Card>
