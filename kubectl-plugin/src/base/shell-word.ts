@@ -1,5 +1,6 @@
 // This file quotes the commands that the plugin suggests. Their arguments can contain text that a workload controls,
 // and administrators paste those commands into a shell.
+import type { ExecFacts } from '@runtime-enforcer/api/resources/violation';
 
 /**
  * Matches a word that needs no quotes in a POSIX shell. It must not begin with `=`, because zsh expands such a word.
@@ -21,6 +22,11 @@ const CHANGED_BY_OLD_POWERSHELL = /^$|"|[\s\u0085].*\\$/s;
 /** Returns whether a POSIX shell reads the text as one literal word without quotes. */
 export function isPlainWord(text: string): boolean {
   return PLAIN.test(text);
+}
+
+/** Formats the recorded arguments of a violation as a POSIX command line, with an ellipsis if they were truncated. */
+export function formatArguments(record: Pick<ExecFacts, 'arguments' | 'argumentsTruncated'>): string {
+  return `${(record.arguments ?? []).map(posixWord).join(' ')}${record.argumentsTruncated === true ? '…' : ''}`;
 }
 
 /** Quotes an argument of a suggested command for the shell of this platform, which on Windows is PowerShell. */

@@ -2,7 +2,7 @@
 // options, such as `--context`, those commands repeat so that they reach the same cluster.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ClusterOptions } from '../base/command.ts';
-import { shellWord } from '../output/shell-word.ts';
+import { shellWord } from '../base/shell-word.ts';
 import type { KubeFlags } from './kube-flags.ts';
 
 /**

@@ -17,6 +17,8 @@ import { findEnforcementProblem } from '@runtime-enforcer/api/status/nodes/confi
 import { listExceptions } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
+import { plugin } from '../base/command.ts';
+import { type Prose, prose } from '../base/prose.ts';
 import { escapeLine, type Line } from '../base/line.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
@@ -77,7 +79,7 @@ function writeLine(terminal: Terminal, line: Line): void {
   printLine(terminal, escapeLine(line));
 }
 
-function field(name: string, text: string): Line {
+function field(name: string, text: Prose): Line {
   return { label: `${name}:`.padEnd(LABEL_WIDTH), text };
 }
 
@@ -140,7 +142,10 @@ function describeStatus(terminal: Terminal, policy: WorkloadPolicy): void {
   for (const { reason, nodeNames } of status.nodesExcluded ?? [])
     writeLine(
       terminal,
-      field('Excluded', `${shortList(nodeNames, 'policy show -o yaml')}: ${describeExclusion(reason)}`),
+      field(
+        'Excluded',
+        prose`${shortList(nodeNames, plugin`policy show -o yaml`)}: ${describeExclusion(reason)}`,
+      ),
     );
   describeConditions(terminal, status.conditions);
 }

@@ -1,13 +1,12 @@
 import { countKeys } from '@runtime-enforcer/api/base/counts';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { plugin, toNamespaceWords } from '../base/command.ts';
 import { prose, type Prose } from '../base/prose.ts';
-import type { Line } from '../base/line.ts';
+import { escapeProse, type Line } from '../base/line.ts';
 import { printLine } from '../base/terminal.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
@@ -167,12 +166,12 @@ function describeSummary(summary: Summary): Line[] {
   const without =
     agents === undefined || agents.without.length === 0
       ? ''
-      : `, none on ${shortList(agents.without, 'status -o yaml')}`;
+      : prose`, none on ${shortList(agents.without, plugin`status -o yaml`)}`;
   const onNodes = agents?.nodes === undefined ? '' : ` on ${counted(agents.nodes, 'node')}`;
   const { unreadablePolicies } = violations;
   const uncounted =
     unreadablePolicies === undefined ? '' : `; unknown for ${unreadablePolicies} of the policies`;
-  const lines: readonly (readonly [string, string])[] = [
+  const lines: readonly (readonly [string, Prose])[] = [
     ['Pods', POD_STATES.map((state) => `${pods[state]} ${STATE_NAMES[state]}`).join(', ')],
     ['Violations', `${violations.active} active, ${violations.total} in total${uncounted}`],
     [
@@ -181,11 +180,11 @@ function describeSummary(summary: Summary): Line[] {
     ],
     ['Proposals', `${proposals.all} (${proposals.promoting} being promoted)`],
     ['Namespace', summary.namespace ?? 'all'],
-    ['Agents', agents === undefined ? unseen : `${agents.ready} ready${onNodes}${without}`],
+    ['Agents', agents === undefined ? unseen : prose`${agents.ready} ready${onNodes}${without}`],
     ['Controller', controllers === undefined ? unseen : `${controllers.ready} of ${controllers.all} ready`],
     ['Kubernetes', summary.kubernetes],
   ];
-  return lines.map(([name, text]) => ({ label: `${name}:`.padEnd(12), text: escapeUnprintable(text) }));
+  return lines.map(([name, text]) => ({ label: `${name}:`.padEnd(12), text: escapeProse(text) }));
 }
 
 function nextStep({ pods, policies, violations }: Summary, scope: readonly string[]): Prose | undefined {

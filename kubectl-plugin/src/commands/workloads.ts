@@ -1,6 +1,8 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { plugin } from '../base/command.ts';
+import { type Prose, prose } from '../base/prose.ts';
 import { reportError } from '../base/error-text.ts';
 import { escapeLine } from '../base/line.ts';
 import { UsageError } from '../base/plugin-error.ts';
@@ -115,7 +117,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
       const { text, hiddenTitles } = fitWorkloadTable(rows, columns, { headers, width });
       terminal.write(text);
       if (headers)
-        for (const note of describeFittedTable(rows, hiddenTitles)) terminal.note(escapeUnprintable(note));
+        for (const note of describeFittedTable(rows, hiddenTitles)) terminal.note(escapeLine(note));
       return;
     }
     printRows(terminal, format, {
@@ -131,14 +133,14 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
 };
 
 /** Returns the notes to print below a table that was fitted to the terminal, such as which columns were hidden. */
-function describeFittedTable(rows: readonly ListedWorkload[], hiddenTitles: readonly string[]): string[] {
-  const notes: string[] = [];
+function describeFittedTable(rows: readonly ListedWorkload[], hiddenTitles: readonly string[]): Prose[] {
+  const notes: Prose[] = [];
   const partlyMonitored = rows
     .filter(({ state, readiness }) => state === 'protected' && readiness !== undefined)
     .map(({ namespace, name }) => `${namespace}/${name}`);
   if (partlyMonitored.length > 0)
     notes.push(
-      `One policy protects ${shortList(partlyMonitored, 'workloads -o wide')}, while a policy of the namespace or the cluster is still in monitor mode there. READINESS refers to the policy in monitor mode.`,
+      prose`One policy protects ${shortList(partlyMonitored, plugin`workloads -o wide`)}, while a policy of the namespace or the cluster is still in monitor mode there. READINESS refers to the policy in monitor mode.`,
     );
   if (hiddenTitles.length > 0)
     notes.push(`Add -o wide to see the columns that do not fit this terminal: ${hiddenTitles.join(', ')}.`);

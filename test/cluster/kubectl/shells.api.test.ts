@@ -5,12 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { array, constantFrom, sample } from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
-import {
-  chainCommands,
-  filterLines,
-  posixWord,
-  powerShellWord,
-} from '../../../kubectl-plugin/src/output/shell-word.ts';
+import { formatCommand, grep, kubectl, NO_OPTIONS } from '../../../kubectl-plugin/src/base/command.ts';
+import { posixWord, powerShellWord } from '../../../kubectl-plugin/src/base/shell-word.ts';
 import { condaEnvironment } from '../../../tools/host/conda-package.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
@@ -81,11 +77,15 @@ it('PowerShell runs a second command only after a success, and filters lines', a
   const { platform } = process;
   Object.defineProperty(process, 'platform', { value: 'win32' });
   const lines = [
-    chainCommands('/bin/false', '/bin/echo failed'),
-    chainCommands('/bin/true', '/bin/echo succeeded'),
-    filterLines(String.raw`/usr/bin/printf 'ready\nan invalid setting\n'`, 'invalid'),
-  ];
+    kubectl`/bin/false`.and(kubectl`/bin/echo failed`),
+    kubectl`/bin/true`.and(kubectl`/bin/echo succeeded`),
+    kubectl`/usr/bin/printf ${String.raw`ready\nan invalid setting\n`} | ${grep`invalid`}`,
+  ].map((command) => formatCommand(command, NO_OPTIONS));
   Object.defineProperty(process, 'platform', { value: platform });
-  const output = await run(shell, ["$PSStyle.OutputRendering = 'PlainText'", ...lines]);
+  const output = await run(shell, [
+    "$PSStyle.OutputRendering = 'PlainText'",
+    'Set-Alias kubectl /usr/bin/env',
+    ...lines,
+  ]);
   expect(output.filter((line) => line !== '')).toEqual(['succeeded', 'an invalid setting']);
 });

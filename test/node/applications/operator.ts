@@ -20,7 +20,7 @@ import { findApplied } from '@runtime-enforcer/kubectl-plugin/advice/outlets';
 import { isStartedByApplicationShell } from '@runtime-enforcer/kubectl-plugin/advice/suspicion';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { policyOperand } from '../../../kubectl-plugin/src/views/advice/violation-remedies.ts';
-import { shellWord } from '@runtime-enforcer/kubectl-plugin/output/shell-word';
+import { shellWord } from '@runtime-enforcer/kubectl-plugin/base/shell-word';
 import { parse } from 'yaml';
 import { violationStatus } from '../../harness/plugin/cluster-contents.ts';
 import type { CommandResult, PluginRunner } from '../../harness/plugin/plugin-runner.ts';

@@ -2,7 +2,7 @@
 // runs the plugin with `__complete` and the typed words. kubectl expects the answer in the format of the cobra library.
 import type { KubeFlags } from '../../cluster/kube-flags.ts';
 import type { CommandContext } from '../../cluster/command-context.ts';
-import { isPlainWord } from '../../output/shell-word.ts';
+import { isPlainWord } from '../../base/shell-word.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { type Candidate, completable, type Completable } from './command-line.ts';
 

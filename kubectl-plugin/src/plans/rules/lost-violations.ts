@@ -12,7 +12,7 @@ import { isAllowedNow } from '@runtime-enforcer/api/status/violations/violation-
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import type { Note } from '../../base/terminal.ts';
 import { counted } from '../../output/named.ts';
-import { formatArguments } from '../../output/shell-word.ts';
+import { formatArguments } from '../../base/shell-word.ts';
 
 /**
  * Returns the violations of a policy that a change will delete.

@@ -8,7 +8,7 @@ import { joinProse, type Prose, prose, toKey } from '../../base/prose.ts';
 import type { Message } from '../../base/line.ts';
 import { chooseStep, toWaitingFacts, type WaitingStep } from './waiting-choice.ts';
 import { shortList } from '../../output/named.ts';
-import { formatArguments } from '../../output/shell-word.ts';
+import { formatArguments } from '../../base/shell-word.ts';
 import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { listCommands, listProtectCommands, type ProtectCause, USUAL_READY_AFTER } from './step.ts';

@@ -23,7 +23,7 @@ import type { NamespacePods } from '../../views/advice/attack-response.ts';
 import { describeNearby } from '../../views/violations/violation-evidence.ts';
 import { distinctViolations, workloadOfViolation } from '../../model/workload-rows.ts';
 import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
-import { formatArguments } from '../../output/shell-word.ts';
+import { formatArguments } from '../../base/shell-word.ts';
 import type { Action } from './actions.ts';
 import type { Paged } from './paging.ts';
 import {

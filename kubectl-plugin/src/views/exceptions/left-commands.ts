@@ -10,7 +10,7 @@ import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { indentLine, type Line, toCommandLine } from '../../base/line.ts';
 import type { Note } from '../../base/terminal.ts';
 import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
-import { shellWord } from '../../output/shell-word.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import { BULK_REASON } from '../../forecast/bulk-exceptions.ts';
 import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from '../advice/shell-suggestions.ts';
 import { settingsCommand, settingsWords } from '../advice/violation-remedies.ts';

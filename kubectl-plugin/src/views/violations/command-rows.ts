@@ -6,7 +6,7 @@ import {
   toShellCommand,
 } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { groupsOf } from '../../base/groups.ts';
-import { formatArguments } from '../../output/shell-word.ts';
+import { formatArguments } from '../../base/shell-word.ts';
 import { workloadOfViolation } from '../../model/workload-rows.ts';
 import { recordedIn, type ViolationRow } from './violation-table.ts';
 

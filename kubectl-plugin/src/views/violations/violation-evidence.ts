@@ -4,10 +4,12 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import { earlier } from '@runtime-enforcer/api/schema/timestamp';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
+import { plugin } from '../../base/command.ts';
+import { type Prose, prose } from '../../base/prose.ts';
 import { sumOverPods, type ViolationEvidence } from '../../evidence/violation-evidence.ts';
 import type { Line } from '../../base/line.ts';
 import { counted, shortList } from '../../output/named.ts';
-import { formatArguments } from '../../output/shell-word.ts';
+import { formatArguments } from '../../base/shell-word.ts';
 import { describeExecutable } from './violation-table.ts';
 
 /** The most shell commands, and the most nearby violations, that are shown. A further line counts the rest. */
@@ -28,11 +30,9 @@ const FILE_STATES: ReadonlyMap<string, string> = new Map<FileState, string>([
  */
 export function formatEvidence({ records, nearby }: ViolationEvidence): Line[] {
   const [latest] = records;
-  const distinct = (
-    textOf: (record: ViolationRecord) => readonly string[] | string | undefined,
-  ): string[] => {
+  const distinct = (textOf: (record: ViolationRecord) => readonly string[] | string | undefined): Prose[] => {
     const texts = new Set(records.flatMap((record) => textOf(record) ?? []));
-    return texts.size === 0 ? [] : [shortList([...texts], 'violations -o wide')];
+    return texts.size === 0 ? [] : [shortList([...texts], plugin`violations -o wide`)];
   };
   const first = records
     .map((each) => each.firstObservedTimestamp)
@@ -52,7 +52,7 @@ export function formatEvidence({ records, nearby }: ViolationEvidence): Line[] {
   return Object.entries(facts).flatMap(([name, lines]) =>
     lines.map((text, index) => {
       const label = (index === 0 ? `${name}:` : '').padEnd(width);
-      return WITH_ARGUMENTS.has(name) ? { verbatim: label + text } : { label, text };
+      return WITH_ARGUMENTS.has(name) ? { verbatim: prose`${label}${text}` } : { label, text };
     }),
   );
 }

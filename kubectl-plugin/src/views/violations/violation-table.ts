@@ -7,7 +7,7 @@ import {
   withRecordedArguments,
 } from '@runtime-enforcer/api/status/violations/violation-rows';
 import { formatAge } from '../../base/duration.ts';
-import { formatArguments } from '../../output/shell-word.ts';
+import { formatArguments } from '../../base/shell-word.ts';
 import { type Column, formatTable } from '../../output/table.ts';
 
 export interface ViolationRow extends PolicyViolation {

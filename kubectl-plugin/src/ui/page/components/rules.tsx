@@ -1,6 +1,6 @@
 import type { AllowedCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import type { ListName } from '@runtime-enforcer/api/resources/rule-settings';
-import { posixWord } from '../../../output/shell-word.ts';
+import { posixWord } from '../../../base/shell-word.ts';
 import type { ContainerRulesView, PolicyRow } from '../../server/policy-view.ts';
 import { ActionButton } from './action-button.tsx';
 import { Badge, Badges, capitalize, Card, Item, Path } from './elements.tsx';

@@ -19,7 +19,7 @@ import {
   WorkloadLink,
 } from '../components/elements.tsx';
 import type { ViewOf } from '../../server/views.ts';
-import { posixWord } from '../../../output/shell-word.ts';
+import { posixWord } from '../../../base/shell-word.ts';
 import { Filters, Search, Table } from '../components/lists.tsx';
 import { SelectionBar, useSelection } from '../components/selection.tsx';
 import { describeWorkload, ProtectWorkloads } from '../components/workloads.tsx';
