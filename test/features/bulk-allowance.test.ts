@@ -114,6 +114,7 @@ it.each(['only-images ns/shop --yes', 'only-images'])(
     expect(findCommands(output, 'policy').join()).not.toContain('miner');
 
     const [, ending = ''] = /end the suspicion with "(.*)"/.exec(output) ?? expect.fail(output);
+    expect(await cluster.run(`${allow} --context staging`)).toContain(`"${ending} --context staging"`);
     await runAll(cluster, [ending]);
     await cluster.run(allow);
     expect(web.exec(...shell('date'))).toBe('allowed');

@@ -229,7 +229,7 @@ function describeOmission(step: StoredAdvice, omission: Omission): Prose {
   const cause = all && findCoveredAttack({ ...step, all });
   if (cause !== undefined) {
     const ending = describeLastingSuspicion(step, cause);
-    return `${text}: ${describeAttack(cause)}${ending === undefined ? '' : `. ${ending}`}`;
+    return prose`${text}: ${describeAttack(cause)}${ending === undefined ? '' : prose`. ${ending}`}`;
   }
   // Each shell command that was left out is listed at the end of the output, with the command that allows it.
   if (step.entry !== undefined) return text;

@@ -4,7 +4,7 @@ import { scopeKey } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { plugin } from '../../base/command.ts';
-import { joinProse, type Prose, prose, toKey } from '../../base/prose.ts';
+import { joinProse, type Prose, prose } from '../../base/prose.ts';
 import type { Message } from '../../base/line.ts';
 import { chooseStep, toWaitingFacts, type WaitingStep } from './waiting-choice.ts';
 import { shortList } from '../../output/named.ts';
@@ -105,8 +105,8 @@ function explainStep(
       if (step.awaits === 'endOfGrant')
         return `While a temporary exception allows a program, that program is not reported. The workload has such an exception, so its time in monitor mode counts only from ${date}.`;
       if (step.awaits === 'command') {
-        const switches = listProtectCommands(policy, exceptions).map((each) => `"${toKey(each.short())}"`);
-        return `The workload started a shell before the policy began to record arguments. Its shell command can be allowed once the workload has run that shell command again. Wait for that until ${date}. If the workload will not run it again, or if you have allowed it already, you can switch the workload to protect mode yourself with ${switches.join(' and ')}.`;
+        const switches = listProtectCommands(policy, exceptions).map((each) => prose`"${each.short()}"`);
+        return prose`The workload started a shell before the policy began to record arguments. Its shell command can be allowed once the workload has run that shell command again. Wait for that until ${date}. If the workload will not run it again, or if you have allowed it already, you can switch the workload to protect mode yourself with ${joinProse(switches, ' and ')}.`;
       }
       return `With --ready-after ${readyAfter.text}, the workload can be protected from ${date}.`;
     }

@@ -46,25 +46,20 @@ export function policyOperand(policy: WorkloadPolicy): string {
   return manager === undefined || isTrial(policy) ? policy.metadata.name : `cwp/${manager}`;
 }
 
-/** Formats {@link settingsWords} as a command line. */
-export function settingsCommand(...parameters: Parameters<typeof settingsWords>): Command {
-  return plugin`${settingsWords(...parameters)}`;
-}
-
 /**
- * Returns the arguments of the command that adds `settings`, such as allowed paths, to a container's rules. If the
- * command will write an exception, they include `--reason`.
+ * Returns the command that adds `settings`, such as allowed paths, to a container's rules. If the
+ * command will write an exception, it includes `--reason`.
  */
-export function settingsWords(
+export function settingsCommand(
   policy: WorkloadPolicy,
   container: string,
   settings: Settings,
   scope: NarrowScope | undefined,
   reason = reasonFor(settings),
-): string[] {
-  const words = remedyWords(policy, container, settings, scope);
+): Command {
+  const command = remedyCommand(policy, container, settings, scope);
   const isException = scope !== undefined || managerOf(policy) !== undefined;
-  return isException ? [...words, '--reason', reason] : words;
+  return isException ? command.with('--reason', reason) : command;
 }
 
 /**
@@ -85,16 +80,12 @@ function reasonFor(settings: Settings): string {
  * Returns the `policy allow` or `policy set` command that adds `settings`, such as allowed paths or `drift: Deny`, to
  * the rules of a container.
  */
-export function remedyCommand(...parameters: Parameters<typeof remedyWords>): Command {
-  return plugin`${remedyWords(...parameters)}`;
-}
-
-function remedyWords(
+export function remedyCommand(
   policy: WorkloadPolicy,
   container: string,
   settings: Settings,
   { workload, image, isEverywhere = false }: NarrowScope & { readonly isEverywhere?: boolean } = {},
-): string[] {
+): Command {
   const { metadata, spec } = policy;
   const entries = Object.entries(settings);
   const options = LISTING_OPTIONS.get(Object.keys(settings).join());
@@ -110,7 +101,7 @@ function remedyWords(
   if (isEverywhere) words.push('-A');
   else words.push('-n', metadata.namespace);
   if (rulesOf(spec, container) === undefined) words.push('--add-container');
-  return words;
+  return plugin`${words}`;
 }
 
 /**
@@ -133,7 +124,12 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
   const written = (added: Settings) => settingsCommand(policy, exec.containerName, added, scope);
   if (extent === 'cluster') return clusterRecordingCommand(managerOf(policy) ?? '', 'Record');
   if (extent !== undefined)
-    return plugin`${remedyWords(policy, exec.containerName, settings, scope)} --reason ${reasonFor(settings)} --for ${extent}`;
+    return remedyCommand(policy, exec.containerName, settings, scope).with(
+      '--reason',
+      reasonFor(settings),
+      '--for',
+      extent,
+    );
   const violations = policy.status?.violations ?? [];
   const inContainer = violations.filter(({ containerName }) => containerName === exec.containerName);
   if (flag !== undefined) {

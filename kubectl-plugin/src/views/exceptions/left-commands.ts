@@ -1,5 +1,6 @@
 // Lists the shell commands that `policy allow --from-violations -A` has left out, each with its reason. If a narrow
 // rule can allow a shell command, the list also has the command that adds the rule.
+import { type Prose, prose } from '../../base/prose.ts';
 import type { Command } from '../../base/command.ts';
 import { type Advice, advise, type AdvisedExec } from '../../advice/adviser.ts';
 import type { BulkException, LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
@@ -10,10 +11,9 @@ import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { indentLine, type Line, toCommandLine } from '../../base/line.ts';
 import type { Note } from '../../base/terminal.ts';
 import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
-import { shellWord } from '../../base/shell-word.ts';
 import { BULK_REASON } from '../../forecast/bulk-exceptions.ts';
 import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from '../advice/shell-suggestions.ts';
-import { settingsCommand, settingsWords } from '../advice/violation-remedies.ts';
+import { settingsCommand } from '../advice/violation-remedies.ts';
 import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
 import { refOfRecord } from '../../model/namespace.ts';
 
@@ -83,7 +83,7 @@ function describeCause({ intrusion }: BulkException, { cause }: LeftEntry): stri
  * Explains why a suspected attack still holds shell commands back although `violations` does not list it, and how to
  * end that. Returns undefined if the attack is listed. The command is only quoted, so that nobody pastes it unread.
  */
-export function describeLastingSuspicion(step: Advice, attack: AdvisedExec): string | undefined {
+export function describeLastingSuspicion(step: Advice, attack: AdvisedExec): Prose | undefined {
   const { policy, policies, nowMs } = step;
   if (policies.some(({ status }) => status?.violations.some((each) => each === attack))) return undefined;
   const source = attack.isLearned ? 'is known only from learning' : 'was acknowledged';
@@ -91,8 +91,8 @@ export function describeLastingSuspicion(step: Advice, attack: AdvisedExec): str
   const [advice] = advise({ policy, policies, nowMs }, [attack]);
   const option = advice?.options.find(({ kind }) => kind !== 'record');
   if (option === undefined) return why;
-  const words = settingsWords(policy, attack.containerName, option.settings, advice?.scope);
-  return `${why} If it was no attack, allow it and so end the suspicion with "${words.map(shellWord).join(' ')}"`;
+  const command = settingsCommand(policy, attack.containerName, option.settings, advice?.scope);
+  return prose`${why} If it was no attack, allow it and so end the suspicion with "${command.short()}"`;
 }
 
 export function describeAttack(exec: AdvisedExec): string {
