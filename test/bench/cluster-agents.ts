@@ -8,7 +8,7 @@ import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/conta
 import { createClusterLearner } from '@runtime-enforcer/agent/learning/cluster-learner';
 import { PodCache } from '@runtime-enforcer/agent/pods/pod-cache';
 import { type PolicyState, PolicyStateMap } from '@runtime-enforcer/agent/policies/policy-state';
-import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
+import { KeptLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { policyDigest, rolesOf } from '@runtime-enforcer/api/policy/policy-digest';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -183,7 +183,7 @@ async function replace(agent: SimulatedAgent, index: number, version: 'current' 
     pods: new PodCache(client),
     nodeName: agent.nodeName,
     selector: [],
-    observations: createCumulativeLog({ incarnation: randomUUID() }),
+    observations: new KeptLog({ incarnation: randomUUID() }),
     log,
     counters: { add: ignore, value: () => 0 },
     isPromoted: () => false,

@@ -20,7 +20,7 @@ import { createFakeKernel, fakeReporting } from '../testing/fake-kernel.ts';
 import { createFakePolicyApi, policySpec } from '../testing/fake-policy-api.ts';
 import { podToMessage, startFakeRuntime, type FakeRuntimePlugin } from '../testing/fake-runtime.ts';
 import { shortTmpdir } from '../testing/short-tmpdir.ts';
-import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import { createClusterAgent } from './cluster-agent.ts';
 import { createNodeHealth } from './node-health.ts';
 
@@ -81,7 +81,7 @@ async function prepareAgent(runtimeOptions: { sendsNoTimeout?: true } = {}) {
     client: server.client,
     kernel,
     gateFiles: new GateFiles(root),
-    violations: createCumulativeLog({ incarnation: 'i1' }),
+    violations: new KeptLog({ incarnation: 'i1' }),
     metrics,
     health: createNodeHealth().subjects,
     log: fakeReporting().log,

@@ -16,7 +16,7 @@ import { createFakeKernel, fakeEvent, fakeReporting, type FakeKernel } from '../
 import { podToMessage, startFakeRuntime, type FakeRuntime } from '../testing/fake-runtime.ts';
 import { nriCodecs, type NriPodSandbox } from '../nri/messages.ts';
 import { toReportedPolicy } from '../server/policy-report.ts';
-import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
 import { createClusterAgent, type ClusterAgent } from './cluster-agent.ts';
 import { createFakePolicyApi, policySpec, type FakePolicyApi } from '../testing/fake-policy-api.ts';
@@ -68,7 +68,7 @@ beforeEach(async () => {
   runtime = await startFakeRuntime({ socketPath: join(directory, 'nri.sock'), requestTimeoutMs: 60_000 });
   kernel = createFakeKernel();
   metrics = startMetrics();
-  violations = createCumulativeLog<NodeViolation>({ incarnation: 'i1' });
+  violations = new KeptLog<NodeViolation>({ incarnation: 'i1' });
   health = createNodeHealth();
   const state = `--state-dir=${directory}`;
   const args = ['--kubeconfig', 'none', '--grpc-mtls-enabled=false', state, '--nri-socket-path'];

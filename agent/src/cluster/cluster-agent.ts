@@ -12,7 +12,7 @@ import type { NodeState } from '@runtime-enforcer/rpc/reported';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { ClusterOptions } from '../options/cluster-options.ts';
 import type { RunOptions } from '../options/run-options.ts';
-import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import { createClusterLearner } from '../learning/cluster-learner.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
 import type { GateFiles } from '../gate/gate-files.ts';
@@ -149,7 +149,7 @@ export function createClusterAgent(parts: {
   });
   tracker.recover(violations.recovered());
 
-  const observations = createCumulativeLog<NodeObservation>({
+  const observations = new KeptLog<NodeObservation>({
     incarnation: randomUUID(),
     onForgotten: (count) => counters.add('observations_refused', count),
   });

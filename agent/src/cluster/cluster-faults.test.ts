@@ -19,7 +19,7 @@ import { createdContainer } from '../testing/created-container.ts';
 import { createFakeKernel, fakeReporting, type FakeKernel } from '../testing/fake-kernel.ts';
 import { startFakeRuntime, type FakeRuntime } from '../testing/fake-runtime.ts';
 import type { NriPodSandbox } from '../nri/messages.ts';
-import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
 import { createClusterAgent, type ClusterAgent } from './cluster-agent.ts';
 import { createFakePolicyApi, policySpec, type FakePolicyApi } from '../testing/fake-policy-api.ts';
@@ -84,7 +84,7 @@ function createAgent({ isTakingBack = false } = {}): void {
     kernel,
     isTakingBack,
     metrics,
-    violations: createCumulativeLog<NodeViolation>({ incarnation: 'i1' }),
+    violations: new KeptLog<NodeViolation>({ incarnation: 'i1' }),
     health: health.subjects,
     log: fakeReporting().log,
     timings: { backOff: BACK_OFF },

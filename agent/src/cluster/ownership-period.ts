@@ -10,7 +10,7 @@ import type { LogExport } from '@runtime-enforcer/telemetry/log-export';
 import type { ClusterOptions } from '../options/cluster-options.ts';
 import type { GateFiles } from '../gate/gate-files.ts';
 import { startStatusSocket, type RunContext } from '../node/run-context.ts';
-import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import { openLogStore } from '../violations/log/log-store.ts';
 import type { SupportedNode } from '../node/kernel-side.ts';
 import { describeRelease, waitForReleaseFile, type ReleaseFile } from '../node/release-file.ts';
@@ -176,7 +176,7 @@ export async function waitReleased(
   metrics.setRole('released');
   stops.add('metrics', METRICS_STOP_MS, () => metrics.unobserve());
   const store = await openViolationStore(term, parts);
-  const observations = createCumulativeLog<NodeObservation>({ incarnation: randomUUID() });
+  const observations = new KeptLog<NodeObservation>({ incarnation: randomUUID() });
   metrics.observeReports({ logs: { violations: store.log, observations }, store });
   signal.throwIfAborted();
   const startedAt = new Date().toISOString();

@@ -9,7 +9,7 @@ import { readRunOptions } from '../options/run-options.ts';
 import { createFakeKernel, fakeReporting } from '../testing/fake-kernel.ts';
 import { createFakePolicyApi, policySpec } from '../testing/fake-policy-api.ts';
 import { sampleContainer, samplePod, usePluginFixture } from '../testing/plugin-fixture.ts';
-import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import { createClusterAgent } from './cluster-agent.ts';
 import { Succession } from './succession.ts';
 
@@ -84,7 +84,7 @@ it('reports a refused creation once, and then that the container is bound', asyn
     client,
     kernel: createFakeKernel(),
     handover: succession.connection,
-    violations: createCumulativeLog({ incarnation: 'i1' }),
+    violations: new KeptLog({ incarnation: 'i1' }),
     health: {},
     onViolation: () => undefined,
   });
@@ -192,7 +192,7 @@ describe('beside stopping pods', () => {
       handover: succession.connection,
       gateFiles,
       beforeGateConnects: (signal) => succession.waitBeforeGateConnects(signal),
-      violations: createCumulativeLog({ incarnation: 'i1' }),
+      violations: new KeptLog({ incarnation: 'i1' }),
       health: {},
       onViolation: () => undefined,
     });

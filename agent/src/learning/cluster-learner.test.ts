@@ -8,7 +8,7 @@ import type { BoundContainer } from '../base/bound-container.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { ExecEvent, SeenEntry } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
-import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import { type ClusterLearner, createClusterLearner } from './cluster-learner.ts';
 import { type FakeCluster, putDeployment, startFakeCluster } from '../testing/fake-cluster.ts';
 import { parseLearningSelector } from '../options/learning-selector.ts';
@@ -50,7 +50,7 @@ beforeEach(async () => {
   pods = new PodCache(cluster.client);
   cluster.put('/api/v1/namespaces/shop', SELECTED);
   reporting = fakeReporting();
-  observations = createCumulativeLog<NodeObservation>({ incarnation: 'i' });
+  observations = new KeptLog<NodeObservation>({ incarnation: 'i' });
   promoted = new Set();
   promotionChecks = 0;
   present = [];

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting } from '../testing/fake-kernel.ts';
-import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import { PodCache } from '../pods/pod-cache.ts';
 import { type ClusterLearner, createClusterLearner } from './cluster-learner.ts';
 import { type FakeCluster, putDeployment, startFakeCluster } from '../testing/fake-cluster.ts';
@@ -44,7 +44,7 @@ beforeEach(async () => {
   cluster = await startFakeCluster();
   cluster.put('/api/v1/namespaces/shop', { metadata: { labels: { learn: 'yes' } } });
   reporting = fakeReporting();
-  observations = createCumulativeLog<NodeObservation>({ incarnation: 'i' });
+  observations = new KeptLog<NodeObservation>({ incarnation: 'i' });
   pods = new PodCache(cluster.client);
   learner = createClusterLearner({
     pods,

@@ -1,7 +1,7 @@
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { describe, expect, it } from 'vitest';
-import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import { createObservationRecorder, type ObservedExecs } from './observation-recorder.ts';
 
 const WEB = { namespace: 'shop', name: 'deploy-web' };
@@ -16,7 +16,7 @@ const execs = (count: number, more: Partial<ObservedExecs> = {}): ObservedExecs 
 });
 
 function opened(maxEntries?: number) {
-  const log = createCumulativeLog<NodeObservation>({ incarnation: 'i' });
+  const log = new KeptLog<NodeObservation>({ incarnation: 'i' });
   const recorder = createObservationRecorder({
     log,
     nodeName: 'node-1',

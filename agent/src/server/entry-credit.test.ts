@@ -1,7 +1,7 @@
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { exampleViolation } from '../testing/observer-example.ts';
-import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import { EntryCredit } from './entry-credit.ts';
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }));
@@ -9,7 +9,7 @@ afterEach(() => void vi.useRealTimers());
 
 /** A watch that has spent its credit. */
 function createWatch() {
-  const log = createCumulativeLog<ReportedViolation>({ incarnation: 'one' });
+  const log = new KeptLog<ReportedViolation>({ incarnation: 'one' });
   const credit = new EntryCredit(log, 1);
   credit.spend();
   let sent = 0;

@@ -10,7 +10,7 @@ import {
   type ReportedViolation,
   type WatchCursors,
 } from '@runtime-enforcer/rpc/reported';
-import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import { exampleSources, exampleViolation } from '../testing/observer-example.ts';
 import { createPolicyRevisions } from './policy-revisions.ts';
 import { streamReports } from './watch-stream.ts';
@@ -76,7 +76,7 @@ function createWorld() {
   let events = watch();
 
   function newLog(): KeptLog<ReportedViolation> {
-    return createCumulativeLog<ReportedViolation>({ incarnation: `life ${life}` });
+    return new KeptLog<ReportedViolation>({ incarnation: `life ${life}` });
   }
 
   function watch() {

@@ -2,7 +2,7 @@ import type { NodeObservation } from '@runtime-enforcer/api/resources/node-obser
 import type { NodeState, ReportedBinding, ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { BoundContainer } from '../base/bound-container.ts';
 import { type PolicyState, PolicyStateMap } from '../policies/policy-state.ts';
-import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
+import { KeptLog } from '../violations/log/cumulative-log.ts';
 import type { ObserverSources } from '../server/observer-server.ts';
 
 /** The state of a node, set by a test. */
@@ -41,8 +41,8 @@ export function exampleSources(incarnation = 'one life'): ExampleSources {
     containers: () => bound,
     inKernel,
     kernel: { bindings: () => Promise.resolve(inKernel), presentCgroupId: ({ cgroupId }) => cgroupId },
-    violations: createCumulativeLog<ReportedViolation>({ incarnation }),
-    observations: createCumulativeLog<NodeObservation>({ incarnation }),
+    violations: new KeptLog<ReportedViolation>({ incarnation }),
+    observations: new KeptLog<NodeObservation>({ incarnation }),
   };
 }
 

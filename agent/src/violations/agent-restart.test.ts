@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ExecEvent, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
-import { createCumulativeLog } from './log/cumulative-log.ts';
+import { KeptLog } from './log/cumulative-log.ts';
 import type { NodeViolation } from './node-violation.ts';
 import { MAX_VIOLATIONS_PER_CONTAINER } from './violation-entries.ts';
 import { createViolationLog } from './violation-log.ts';
@@ -17,7 +17,7 @@ interface Exec {
 
 /** A container whose execs are counted and recorded as the kernel does it, with agents that share a violation log. */
 function createNode() {
-  const log = createCumulativeLog<NodeViolation>({ incarnation: 'test' });
+  const log = new KeptLog<NodeViolation>({ incarnation: 'test' });
   const seen = new Map<RecordKey, SeenEntry>();
   const records: ExecEvent[] = [];
   let container = fakeContainer({ policy: 'shop/web' });

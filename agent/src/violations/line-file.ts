@@ -7,6 +7,7 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { CommandError } from '../base/command-error.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import { problemOf } from '../base/bounded-file.ts';
+import { endsWithin } from '../base/event-loop.ts';
 
 /** The size at which the file is rotated. `MAX_FILES` is the number of files kept, including the current one. */
 const MAX_FILE_BYTES = 10 * 1024 * 1024;
@@ -92,10 +93,10 @@ export class LineFile {
   /** Writes the buffer for at most `timeoutMs`, and closes the file. */
   async stop(timeoutMs: number): Promise<void> {
     this.#isStopped = true;
-    const { promise, resolve } = Promise.withResolvers<undefined>();
-    const timer = setTimeout(() => resolve(undefined), timeoutMs);
-    await Promise.race([this.#queue.stop().then(() => this.#drain()), promise]);
-    clearTimeout(timer);
+    await endsWithin(
+      timeoutMs,
+      this.#queue.stop().then(() => this.#drain()),
+    );
     this.#counters.add('violation_lines_dropped', this.#waiting.length);
     await this.#close();
   }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { ExecEvent, SeenEntry } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
-import { createCumulativeLog, type KeptLog } from './log/cumulative-log.ts';
+import { KeptLog } from './log/cumulative-log.ts';
 import { openLogStore } from './log/log-store.ts';
 import { parseNodeViolation, type NodeViolation } from './node-violation.ts';
 import { toViolationEvent } from './violation-export.ts';
@@ -48,7 +48,7 @@ function node(log: KeptLog<NodeViolation>) {
   return { tracker, violations, reported, read, leave };
 }
 
-const inMemory = (): KeptLog<NodeViolation> => createCumulativeLog<NodeViolation>({ incarnation: 'test' });
+const inMemory = (): KeptLog<NodeViolation> => new KeptLog<NodeViolation>({ incarnation: 'test' });
 
 function states(log: KeptLog<NodeViolation>): [string, number][] {
   return log

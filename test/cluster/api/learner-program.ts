@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createClusterLearner } from '@runtime-enforcer/agent/learning/cluster-learner';
 import { PodCache } from '@runtime-enforcer/agent/pods/pod-cache';
 import { parseLearningSelector } from '@runtime-enforcer/agent/options/learning-selector';
-import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
+import { KeptLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { createApiClient } from '@runtime-enforcer/kube/api-client';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
@@ -29,7 +29,7 @@ const pool = createPooledConfig((config) =>
     createTokenFileUser('agent', place.tokenFile),
   ),
 );
-const observations = createCumulativeLog<NodeObservation>({ incarnation: place.nodeName });
+const observations = new KeptLog<NodeObservation>({ incarnation: place.nodeName });
 const client = createApiClient(pool);
 const pods = new PodCache(client);
 const learner = createClusterLearner({

@@ -1,7 +1,7 @@
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
+import { KeptLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
 import type { NodeViolation } from '@runtime-enforcer/agent/violations/node-violation';
 import { VIOLATION_SCOPE, toViolationEvent } from '@runtime-enforcer/agent/violations/violation-export';
 import { createViolationLog } from '@runtime-enforcer/agent/violations/violation-log';
@@ -89,7 +89,7 @@ const series = (labels: Record<string, string>) => () =>
 it('counts violations by policy, namespace, action and node, and by nothing else', async () => {
   const logExport = exportWith(await agentTls());
   const log = createViolationLog({
-    log: createCumulativeLog<NodeViolation>({ incarnation: 'test' }),
+    log: new KeptLog<NodeViolation>({ incarnation: 'test' }),
     onChange: (changed, occurrences) => logExport.emit(toViolationEvent(changed, occurrences)),
   });
   const line = (path: string, occurrences: number, action: 'monitor' | 'protect') =>

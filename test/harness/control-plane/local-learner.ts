@@ -2,7 +2,7 @@ import { type ClusterLearner, createClusterLearner } from '@runtime-enforcer/age
 import { PodCache } from '@runtime-enforcer/agent/pods/pod-cache';
 import { parseLearningSelector } from '@runtime-enforcer/agent/options/learning-selector';
 import type { WriterTimings } from '@runtime-enforcer/agent/learning/proposal-writer';
-import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
+import { KeptLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
 import type { BoundContainer } from '@runtime-enforcer/agent/base/bound-container';
 import type { RecordKey } from '@runtime-enforcer/agent/kernel/enforcer';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
@@ -52,7 +52,7 @@ export function localLearner(
     nodeName: 'here',
     isPromoted: () => false,
     selector: parseLearningSelector(selector) ?? [],
-    observations: createCumulativeLog<NodeObservation>({ incarnation: 'here' }),
+    observations: new KeptLog<NodeObservation>({ incarnation: 'here' }),
     containers: () => containers,
     readRunning: () =>
       Promise.resolve([{ pid: 1, path: Buffer.from('/bin/runs'), kind: 'file', otherMountNamespace: false }]),

@@ -7,7 +7,7 @@ import {
   type ObserverSources,
 } from '@runtime-enforcer/agent/server/observer-server';
 import { type PolicyState, PolicyStateMap } from '@runtime-enforcer/agent/policies/policy-state';
-import { createCumulativeLog, type KeptLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
+import { KeptLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
 import { type CertifiedKey, issueCertificate } from '@runtime-enforcer/certs/authority';
 import { type KeyPair, parseKeyPair } from '@runtime-enforcer/certs/key-pair';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -63,9 +63,9 @@ export async function createSimulatedAgent(options: SimulatedAgentOptions): Prom
   const pair = options.pair ?? (await agentPair(authority, podName));
   const address = options.pod?.address ?? agentAddress(index);
   const policies = new PolicyStateMap();
-  const createLog = () => createCumulativeLog<ReportedViolation>({ incarnation: randomUUID() });
+  const createLog = () => new KeptLog<ReportedViolation>({ incarnation: randomUUID() });
   let violations = createLog();
-  const observations = createCumulativeLog<NodeObservation>({ incarnation: randomUUID() });
+  const observations = new KeptLog<NodeObservation>({ incarnation: randomUUID() });
   let server: ObserverServer | undefined;
   const agent: SimulatedAgent = {
     nodeName,

@@ -19,7 +19,7 @@ import { readRunOptions, type RunOptions } from '@runtime-enforcer/agent/options
 import { createPolicyTable } from '@runtime-enforcer/agent/policies/policy-table';
 import { createObserverService } from '@runtime-enforcer/agent/server/observer-server';
 import { NO_READERS } from '@runtime-enforcer/agent/testing/memory-maps';
-import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
+import { KeptLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
 import type { NodeViolation } from '@runtime-enforcer/agent/violations/node-violation';
 import { PRODUCT } from '@runtime-enforcer/api/resources/api-names';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -74,7 +74,7 @@ export class MemoryAgent {
     this.#cluster = cluster;
     this.#host = host;
     this.#log = createLogger(cluster.log, host.name);
-    this.#violations = createCumulativeLog<NodeViolation>({ incarnation: host.name });
+    this.#violations = new KeptLog<NodeViolation>({ incarnation: host.name });
     const paths = [`--state-dir=${host.directory}/state`, `--nri-socket-path=${host.runtime.socketPath}`];
     this.#options = readRunOptions(['--kubeconfig=none', '--grpc-mtls-enabled=false', ...paths, ...flags], {
       NODE_NAME: host.name,

@@ -1,5 +1,5 @@
 import { startMetrics } from '@runtime-enforcer/agent/base/metrics';
-import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
+import { KeptLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { NO_CLUSTER_STATUS } from '@runtime-enforcer/api/resources/cluster-policy-status';
 import {
@@ -47,7 +47,7 @@ export async function agentMetricsText(): Promise<string> {
       called: () => true,
     });
     metrics.observeReports({
-      logs: { violations: createCumulativeLog({ incarnation: 'x' }) },
+      logs: { violations: new KeptLog({ incarnation: 'x' }) },
       store: { bytes: 1, waiting: 0 },
       export: {
         waiting: 0,

@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { createCumulativeLog, type KeptLog, type LogOptions } from './cumulative-log.ts';
+import { type LogOptions, KeptLog } from './cumulative-log.ts';
 
 function numbers(options: Partial<LogOptions<number>> = {}): KeptLog<number> {
-  return createCumulativeLog<number>({ incarnation: 'one', ...options });
+  return new KeptLog<number>({ incarnation: 'one', ...options });
 }
 
 function keysSince(log: KeptLog<number>, cursor: number, limit = 100): string[] {

@@ -106,32 +106,6 @@ export interface RecoveredLog<T> {
   readonly entries: readonly KeptEntry<T>[];
 }
 
-/** A {@link CumulativeLog} with the additional methods that are needed to store it on disk. */
-export interface KeptLog<T> extends CumulativeLog<T> {
-  readonly acknowledged: number;
-  /**
-   * The number of keys and the number of entries in the log. One key can have several entries, because its earlier
-   * values are kept until the controller has acknowledged them.
-   */
-  readonly size: { readonly keys: number; readonly entries: number };
-  /** Returns the latest value of a key. */
-  get(key: string): T | undefined;
-  /** Yields the latest value of each key that has not ended. */
-  values(): IterableIterator<[key: string, value: T]>;
-  /** Returns all entries, in the order of their sequence numbers. */
-  entries(): KeptEntry<T>[];
-  /**
-   * Lets the controller read the entries up to this sequence number. If the log was created with the option `held`, new
-   * entries stay hidden until this method is called.
-   */
-  release(sequence: number): void;
-  /**
-   * Deletes up to `count` keys for which `remove` was called, oldest first, even if the controller has not stored their
-   * last values yet. Returns the number of deleted keys.
-   */
-  forgetEnded(count: number): number;
-}
-
 export interface LogOptions<T> {
   readonly incarnation: string;
   readonly recovered?: RecoveredLog<T> | undefined;
@@ -164,12 +138,11 @@ interface Entry<T> extends LogEntry<T> {
   kept: boolean;
 }
 
-/** Creates a log in memory. Updating a key does not get slower as the log grows. */
-export function createCumulativeLog<T>(options: LogOptions<T>): KeptLog<T> {
-  return new MemoryLog(options);
-}
-
-class MemoryLog<T> implements KeptLog<T> {
+/**
+ * A {@link CumulativeLog} in memory, with the additional methods that are needed to store it on disk. Updating a key
+ * does not get slower as the log grows.
+ */
+export class KeptLog<T> implements CumulativeLog<T> {
   readonly incarnation: string;
 
   readonly #options: LogOptions<T>;
@@ -213,6 +186,7 @@ class MemoryLog<T> implements KeptLog<T> {
     for (const [key, entry] of this.#newest) if (entry.ended) this.#endedKeys.add(key);
   }
 
+  /** Returns the latest value of a key. */
   get sequence(): number {
     return this.#sequence;
   }
@@ -221,7 +195,11 @@ class MemoryLog<T> implements KeptLog<T> {
     return this.#acknowledged;
   }
 
-  get size(): KeptLog<T>['size'] {
+  /**
+   * The number of keys and the number of entries in the log. One key can have several entries, because its earlier
+   * values are kept until the controller has acknowledged them.
+   */
+  get size(): { readonly keys: number; readonly entries: number } {
     return { keys: this.#newest.size, entries: this.#order.length - this.#droppedInOrder };
   }
 
@@ -256,7 +234,7 @@ class MemoryLog<T> implements KeptLog<T> {
     }
   }
 
-  changedSince(cursor: number, limit: number): ReturnType<KeptLog<T>['changedSince']> {
+  changedSince(cursor: number, limit: number): ReturnType<CumulativeLog<T>['changedSince']> {
     const { maxSuperseded = MAX_SUPERSEDED } = this.#options;
     // Each entry that the controller has read must be kept until the controller acknowledges it. If too many are kept
     // already, no unread entries are returned. Otherwise a controller that never acknowledges would make the log grow
@@ -320,20 +298,30 @@ class MemoryLog<T> implements KeptLog<T> {
     return this.#newest.get(key)?.value;
   }
 
+  /** Yields the latest value of each key that has not ended. */
   *values(): IterableIterator<[key: string, value: T]> {
     for (const [key, entry] of this.#newest) if (!entry.ended) yield [key, entry.value];
   }
 
+  /** Returns all entries, in the order of their sequence numbers. */
   entries(): KeptEntry<T>[] {
     return this.#order.filter(({ kept }) => kept);
   }
 
+  /**
+   * Lets the controller read the entries up to this sequence number. If the log was created with the option `held`, new
+   * entries stay hidden until this method is called.
+   */
   release(sequence: number): void {
     if (sequence <= this.#released) return;
     this.#released = Math.min(sequence, this.#sequence);
     this.#notify();
   }
 
+  /**
+   * Deletes up to `count` keys for which `remove` was called, oldest first, even if the controller has not stored their
+   * last values yet. Returns the number of deleted keys.
+   */
   forgetEnded(count: number): number {
     let forgotten = 0;
     for (const key of this.#endedKeys) {

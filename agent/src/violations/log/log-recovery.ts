@@ -21,11 +21,17 @@ const CHUNK_BYTES = 1024 * 1024;
 const MAX_LINE_BYTES = 256 * 1024;
 const UNFINISHED = '.tmp';
 
+export interface Segment {
+  readonly file: string;
+  readonly number: number;
+  bytes: number;
+}
+
 /** The result of reading a log from its directory. */
 export interface Recovery<T> {
   /** The recovered log, or undefined if the directory has no file in a known format. */
   readonly log: RecoveredLog<T> | undefined;
-  readonly segments: readonly { readonly file: string; readonly number: number; readonly bytes: number }[];
+  readonly segments: readonly Readonly<Segment>[];
   readonly lines: number;
   /** The number of invalid lines, including an incomplete last line. */
   readonly broken: number;
@@ -45,7 +51,7 @@ export async function recoverLog<T>(options: {
   asValue: (value: unknown) => T | undefined;
 }): Promise<Recovery<T>> {
   const { directory, name, asValue } = options;
-  const found: { file: string; number: number; bytes: number }[] = [];
+  const found: Segment[] = [];
   for (const entry of await readdir(directory)) {
     if (entry.startsWith(`${name}-`) && entry.endsWith(UNFINISHED)) await rm(join(directory, entry));
     const number = segmentNumber(name, entry);

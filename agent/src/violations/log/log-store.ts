@@ -15,11 +15,11 @@ import { join } from 'node:path';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { CommandError } from '../../base/command-error.ts';
-import { nextTurn } from '../../base/event-loop.ts';
+import { endsWithin, nextTurn } from '../../base/event-loop.ts';
 import type { AgentCounters } from '../../base/metrics.ts';
 import { problemOf } from '../../base/bounded-file.ts';
-import { createCumulativeLog, type KeptLog, type LogEntry } from './cumulative-log.ts';
-import { recoverLog, type Recovery } from './log-recovery.ts';
+import { type LogEntry, KeptLog } from './cumulative-log.ts';
+import { recoverLog, type Recovery, type Segment } from './log-recovery.ts';
 import {
   acknowledgedLine,
   endedLine,
@@ -84,12 +84,6 @@ export interface LogStoreOptions<T> {
 /** A change of the log that is not yet on disk: either a new entry, or the removal of the key `endedKey`. */
 type Change<T> = LogEntry<T> | { readonly endedKey: string };
 
-interface Segment {
-  readonly file: string;
-  readonly number: number;
-  bytes: number;
-}
-
 /** Reads the log of a directory. Rejects with a {@link CommandError} if the directory cannot be made or read. */
 export async function openLogStore<T>(options: LogStoreOptions<T>): Promise<LogStore<T>> {
   const { directory, name, asValue, log, counters } = options;
@@ -144,7 +138,7 @@ export class LogStore<T> {
     this.#segments = found.segments.map((segment) => ({ ...segment }));
     this.#needsSnapshot = found.log === undefined;
     this.recovered = { lines: found.lines, broken: found.broken };
-    this.log = createCumulativeLog<T>({
+    this.log = new KeptLog<T>({
       incarnation: randomUUID(),
       held: true,
       recovered: found.log && { ...found.log, sequence: found.log.sequence + RESTART_GAP },
@@ -191,10 +185,10 @@ export class LogStore<T> {
   async stop(timeoutMs: number): Promise<void> {
     clearTimeout(this.#purgeTimer);
     void this.#queue.stop();
-    const timeout = Promise.withResolvers<undefined>();
-    const timer = setTimeout(() => timeout.resolve(undefined), timeoutMs);
-    await Promise.race([this.flush().then(() => this.#closeFile()), timeout.promise]);
-    clearTimeout(timer);
+    await endsWithin(
+      timeoutMs,
+      this.flush().then(() => this.#closeFile()),
+    );
   }
 
   #onEntry(entry: LogEntry<T>, replaced: LogEntry<T> | undefined): void {
