@@ -245,9 +245,7 @@ class NamespaceEvidence {
 
   #historyOf(traces: WorkloadTraces): WorkloadHistory {
     const sources = { namespace: this.#facts, witness: this.#question.witness };
-    const history = this.#histories.get(traces) ?? toHistory(traces, sources);
-    this.#histories.set(traces, history);
-    return history;
+    return this.#histories.getOrInsertComputed(traces, () => toHistory(traces, sources));
   }
 
   #findStatusProblem(traces: WorkloadTraces): EnforcementProblem | undefined {

@@ -524,9 +524,10 @@ function listDifferences(stored: KubeObject, changes: readonly RuleChange[]) {
     current = object;
     const verb = DIFFERENCE_VERBS.get(change.verb) ?? 'set';
     for (const [container, entries] of changed) {
-      const byVerb = differences.get(container) ?? new Map<string, string[]>();
-      byVerb.set(verb, [...(byVerb.get(verb) ?? []), ...entries]);
-      differences.set(container, byVerb);
+      differences
+        .getOrInsertComputed(container, () => new Map())
+        .getOrInsert(verb, [])
+        .push(...entries);
     }
   }
   return differences;
