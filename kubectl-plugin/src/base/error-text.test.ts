@@ -1,5 +1,6 @@
 import { ApiError, ConnectionError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
+import { toPlainText } from './line.ts';
 import { grep } from './command.ts';
 import { Screen } from './screen.ts';
 import { reportError } from './error-text.ts';
@@ -68,9 +69,9 @@ describe('reportError', () => {
     ['a thrown string', 'oh', 1, 'error: oh'],
   ])('formats %s', (_, error, exitCode, text) => {
     const reported = reportError(error);
-    expect(reported.text).toContain(text);
+    expect(toPlainText(reported.text)).toContain(text);
     expect(reported.exitCode).toBe(exitCode);
-    expect(reported.text).not.toContain('\n    at ');
+    expect(toPlainText(reported.text)).not.toContain('\n    at ');
   });
 
   it('neither cuts nor wraps the commands of a remedy', () => {
@@ -82,8 +83,8 @@ describe('reportError', () => {
 
   it('escapes control characters and limits the length', () => {
     const { text } = reportError(new Error(`\u001b[2J\u202e${'x'.repeat(100_000)}`));
-    expect(text).not.toMatch(/[\p{Cc}\p{Cf}]/u);
-    expect(text.length).toBeLessThan(5_000);
+    expect(toPlainText(text)).not.toMatch(/[\p{Cc}\p{Cf}]/u);
+    expect(toPlainText(text).length).toBeLessThan(5_000);
   });
 });
 
@@ -97,5 +98,5 @@ it.each([
 ])('names the role that may %s %s', (verb, resource, role) => {
   const message = `User "ann" cannot ${verb} resource "${resource}" in API group "runtimeenforcer.kubewarden.io"`;
   const { text } = reportError(new ApiError('PUT /x', 403, status('Forbidden', message)));
-  expect(text).toContain(`ask an administrator for the ClusterRole runtime-enforcer-${role} (`);
+  expect(toPlainText(text)).toContain(`ask an administrator for the ClusterRole runtime-enforcer-${role} (`);
 });

@@ -1,16 +1,16 @@
 import type { ApiError } from '@runtime-enforcer/kube/api-error';
 import { kubectl, plugin } from './command.ts';
 import { EXIT_ERROR, EXIT_USAGE, type ExitCode } from './exit-code.ts';
-import { escapeLine, type Line, type Message, toCommandLine, toPlainText } from './line.ts';
+import { escapeProse, type Message, toCommandLine, toPlainText } from './line.ts';
 import { CommandLineError, PluginError, UsageError } from './plugin-error.ts';
-import { isProse, mapWords, type Prose, prose, splitLines } from './prose.ts';
+import { isProse, joinProse, mapWords, type Prose, prose, splitLines } from './prose.ts';
 
 /** The message and exit code with which the plugin reports an error. The message never contains a stack trace. */
 export interface ErrorReport {
-  /** The message as lines for a terminal. The `commands` of a remedy come last, and are never wrapped or cut. */
-  readonly lines: readonly Line[];
-  /** The same message as one plain string. */
-  readonly text: string;
+  /** The message as separate lines. The `commands` of a remedy come last, and are never wrapped or cut. */
+  readonly lines: readonly Prose[];
+  /** The same message as one text. */
+  readonly text: Prose;
   /** The first line of the problem, without `error:` and without the remedy, for use inside another sentence. */
   readonly summary: string;
   readonly exitCode: ExitCode;
@@ -45,11 +45,11 @@ export function reportError(error: unknown): ErrorReport {
   const sentences = toLines(advice ? prose`${label}${problem}\n${advice.text}` : prose`${label}${problem}`);
   const [summary = ''] = toLines(problem);
   const commands = advice?.commands ?? [];
-  const lines = [...sentences, ...commands.map(toCommandLine)].map(escapeLine);
+  const lines = [...sentences, ...commands.map(toCommandLine)].map(escapeProse);
   return {
     lines,
-    text: lines.map(toPlainText).join('\n'),
-    summary: toPlainText(escapeLine(summary)),
+    text: joinProse(lines, '\n'),
+    summary: toPlainText(escapeProse(summary)),
     exitCode: error instanceof UsageError || error instanceof CommandLineError ? EXIT_USAGE : EXIT_ERROR,
   };
 }

@@ -1,7 +1,7 @@
 // This file defines the lines that commands print for people. These lines are not wrapped for a pipe, whereas `Screen`
 // wraps them for a terminal.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import type { Command } from './command.ts';
+import { type ClusterOptions, type Command, formatCommand, NO_OPTIONS } from './command.ts';
 import { formatProse, isProse, mapWords, partsOf, type Prose, prose } from './prose.ts';
 
 /** One piece of output. Prose may be wrapped on a terminal. */
@@ -31,8 +31,8 @@ export interface Message {
 }
 
 /** Returns a command as an indented line of its own, to print below the sentence that introduces it. */
-export function toCommandLine(command: Prose): Verbatim {
-  return { verbatim: prose`  ${command}` };
+export function toCommandLine(command: Command): Prose {
+  return prose`  ${command}`;
 }
 
 /** Splits a file or a table into lines that are never wrapped, so that they keep their layout on every terminal. */
@@ -43,19 +43,37 @@ export function toVerbatimLines(text: string): Verbatim[] {
     .map((verbatim) => ({ verbatim }));
 }
 
-/** Returns the line without wrapping it, which is how it is written to a pipe. */
-export function toPlainText(line: Line): string {
+/**
+ * Turns commands into text. It adds the user's options that select the cluster, so everything that a user will see must
+ * go through the printer of the terminal.
+ */
+export class Printer {
+  /** These are set as soon as the command line has been parsed. */
+  clusterOptions: ClusterOptions = NO_OPTIONS;
+
+  /** Returns a text as a string, for data or a table cell. Unprintable characters are not escaped. */
+  format(text: Prose): string {
+    return formatProse(text, this.clusterOptions);
+  }
+
+  /** Returns the line without wrapping it, which is how it is written to a pipe. */
+  toPlainText(line: Line): string {
+    return toPlainText(line, this.clusterOptions);
+  }
+}
+
+/** Returns the line without wrapping it. Without `options`, it is fit for comparing lines, and for offline commands. */
+export function toPlainText(line: Line, options = NO_OPTIONS): string {
   if (isProse(line)) {
     // Callers escape the words of a line, but a command can be escaped only after it has been quoted.
-    const parts = partsOf(line);
-    return parts
-      .map((part) => (typeof part === 'string' ? part : escapeUnprintable(formatProse(part))))
+    return partsOf(line)
+      .map((part) => (typeof part === 'string' ? part : escapeUnprintable(formatCommand(part, options))))
       .join('');
   }
-  if ('verbatim' in line) return toPlainText(line.verbatim);
+  if ('verbatim' in line) return toPlainText(line.verbatim, options);
   const { label = '', text, commands = [] } = line;
-  const below = commands.map((each) => `\n${' '.repeat(label.length)}  ${toPlainText(each)}`);
-  return `${label}${toPlainText(text)}${below.join('')}`;
+  const below = commands.map((each) => `${' '.repeat(label.length)}  ${toPlainText(each, options)}`);
+  return [label + toPlainText(text, options), ...below].join('\n');
 }
 
 export function escapeProse(text: Prose): Prose {

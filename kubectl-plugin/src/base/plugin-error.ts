@@ -1,6 +1,6 @@
 import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
 import type { Message } from './line.ts';
-import { formatProse, type Prose } from './prose.ts';
+import { type Prose, toKey } from './prose.ts';
 
 export { UsageError } from '@runtime-enforcer/api/base/errors';
 
@@ -12,7 +12,7 @@ export class PluginError extends Error {
   readonly remedy: Prose | Message | undefined;
 
   constructor(problem: Prose, remedy?: Prose | Message, options?: ErrorOptions) {
-    super(formatProse(problem), options);
+    super(toKey(problem), options);
     this.name = 'PluginError';
     this.problem = problem;
     this.remedy = remedy;

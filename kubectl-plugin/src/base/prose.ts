@@ -3,7 +3,6 @@
 //
 //   prose`To see the violations: ${plugin`violations -n ${namespace}`}`
 import { type ClusterOptions, Command, formatCommand, NO_OPTIONS } from './command.ts';
-import { currentClusterOptions } from './programs.ts';
 
 /** A text for people, which may contain commands. */
 export type Prose = string | Command | Phrase;
@@ -81,7 +80,7 @@ export function splitLines(text: Prose): Prose[] {
 }
 
 /** Returns a text as a string. Unprintable characters are not escaped. */
-export function formatProse(text: Prose, options: ClusterOptions = currentClusterOptions()): string {
+export function formatProse(text: Prose, options: ClusterOptions): string {
   return partsOf(text)
     .map((part) => (typeof part === 'string' ? part : formatCommand(part, options)))
     .join('');

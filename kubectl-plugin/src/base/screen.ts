@@ -7,7 +7,7 @@ import { stripVTControlCharacters } from 'node:util';
 import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { Command } from './command.ts';
-import { type Line, toPlainText } from './line.ts';
+import { type Line, Printer } from './line.ts';
 import { isProse, joinProse, type Part, partsOf, type Prose, splitLines } from './prose.ts';
 
 const PROGRAM = /^(?:kubectl|helm)\b/;
@@ -53,14 +53,16 @@ export interface Widths {
 
 export class Screen {
   readonly widths: Widths;
+  readonly #printer: Printer;
   /**
    * The users' paths and shell commands inside which no line may break, escaped as they are printed. A path is stored
    * as its separate components, so that they are also recognized in a pattern that contains only some of them.
    */
   readonly #userTexts = new Set<string>();
 
-  constructor(widths: Widths) {
+  constructor(widths: Widths, printer = new Printer()) {
     this.widths = widths;
+    this.#printer = printer;
   }
 
   /** Remembers the paths and shell commands in a value, such as an API response, so that no line breaks inside them. */
@@ -81,10 +83,10 @@ export class Screen {
    */
   layOut(line: Line, width: number): string[] {
     if (isProse(line)) return splitLines(line).flatMap((each) => this.#layOutProse('', each, width));
-    if ('verbatim' in line) return [toPlainText(line)];
+    if ('verbatim' in line) return [this.#printer.toPlainText(line)];
     const { label = '', text, commands = [] } = line;
     const lines = this.#layOutProse(label, text, width);
-    return [...lines, ...commands.map((each) => `${marginOf(label)}  ${toPlainText(each)}`)];
+    return [...lines, ...commands.map((each) => `${marginOf(label)}  ${this.#printer.toPlainText(each)}`)];
   }
 
   /** Wraps one line of prose. A command that ends the text, or a clause before a semicolon, gets a line of its own. */
@@ -94,20 +96,22 @@ export class Screen {
     const [command, next, ...rest] = at === -1 ? [] : parts.slice(at);
     if (command === undefined) return this.#wrapParts(label, parts, width);
     const before = parts.slice(0, at);
-    const lead = before.map(toPlainText).join('');
+    const lead = before.map((part) => this.#printer.toPlainText(part)).join('');
     const margin = marginOf(label + indentOf(lead));
     const lines =
       lead.trim() === ''
-        ? [label + lead + toPlainText(command)]
-        : [...this.#wrapParts(label, before, width), `${margin}  ${toPlainText(command)}`];
+        ? [label + lead + this.#printer.toPlainText(command)]
+        : [...this.#wrapParts(label, before, width), `${margin}  ${this.#printer.toPlainText(command)}`];
     if (typeof next !== 'string') return lines;
     return [...lines, ...this.#layOutProse(margin, joinProse([next.slice(2), ...rest], ''), width)];
   }
 
   /** Wraps text, and keeps each command in it whole. */
   #wrapParts(label: string, parts: readonly Part[], width: number): string[] {
-    const text = parts.map(toPlainText).join('');
-    const masked = parts.map((part) => (typeof part === 'string' ? part : hide(toPlainText(part)))).join('');
+    const text = parts.map((part) => this.#printer.toPlainText(part)).join('');
+    const masked = parts
+      .map((part) => (typeof part === 'string' ? part : hide(this.#printer.toPlainText(part))))
+      .join('');
     const indent = indentOf(text);
     return wrap(label + indent, text.slice(indent.length), this.#toShape(masked.slice(indent.length)), width);
   }

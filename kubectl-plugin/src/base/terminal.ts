@@ -1,7 +1,7 @@
 // This file gives commands their input and output. Results go to stdout; notes, warnings and prompts go to stderr.
 import { isatty } from 'node:tty';
 import colors from 'picocolors';
-import { type Line, type Message, toPlainText } from './line.ts';
+import { type Line, type Message, Printer, toPlainText } from './line.ts';
 import { type Prose, prose } from './prose.ts';
 import { Screen, type Widths } from './screen.ts';
 
@@ -20,6 +20,7 @@ export interface Terminal {
   readonly colors: ReturnType<typeof colors.createColors>;
   /** Whether the user can answer a prompt. */
   readonly interactive: boolean;
+  readonly printer: Printer;
   /** Wraps lines to the terminal's width. It is absent if neither stdout nor stderr is a terminal. */
   readonly screen?: Screen | undefined;
   /** Writes data or a table to standard output, without escaping or wrapping. Prose goes through {@link printLine}. */
@@ -51,13 +52,15 @@ export function createTerminal(): Terminal {
   const output = process.stdout;
   const { NO_COLOR = '', TERM } = process.env;
   const interactive = isatty(0) && isatty(2);
-  const screen = createScreen({ stdout: columnsOf(output), stderr: columnsOf(process.stderr) });
+  const printer = new Printer();
+  const screen = createScreen({ stdout: columnsOf(output), stderr: columnsOf(process.stderr) }, printer);
   return {
     colors: colors.createColors(isatty(output.fd) && NO_COLOR === '' && TERM !== 'dumb'),
     interactive,
+    printer,
     screen,
     write: (text) => void output.write(text),
-    note: (line) => void process.stderr.write(formatLine(line, screen, 'stderr')),
+    note: (line) => void process.stderr.write(formatLine(line, { printer, screen }, 'stderr')),
     async ask(question) {
       if (interactive) process.stderr.write(question);
       const { createInterface } = process.getBuiltinModule('node:readline/promises');
@@ -82,24 +85,28 @@ function columnsOf({ isTTY, columns }: NodeJS.WriteStream): number | undefined {
   return isTTY && columns > 0 ? columns : undefined;
 }
 
-export function createScreen(widths: Widths): Screen | undefined {
-  return (widths.stdout ?? widths.stderr) === undefined ? undefined : new Screen(widths);
+export function createScreen(widths: Widths, printer: Printer): Screen | undefined {
+  return (widths.stdout ?? widths.stderr) === undefined ? undefined : new Screen(widths, printer);
 }
 
 /** Returns the text to write for a line, with its final newline. It is wrapped only if the stream is a terminal. */
-export function formatLine(line: Line, screen: Screen | undefined, stream: keyof Widths): string {
+export function formatLine(
+  line: Line,
+  { printer, screen }: Pick<Terminal, 'printer' | 'screen'>,
+  stream: keyof Widths,
+): string {
   const width = screen?.widths[stream];
-  if (screen === undefined || width === undefined) return `${toPlainText(line)}\n`;
+  if (screen === undefined || width === undefined) return `${printer.toPlainText(line)}\n`;
   return `${screen.layOut(line, width).join('\n')}\n`;
 }
 
 /** Writes a line to standard output. Does not escape the text. */
 export function printLine(
-  { write, print, screen }: Pick<Terminal, 'write' | 'print' | 'screen'>,
+  terminal: Pick<Terminal, 'write' | 'print' | 'printer' | 'screen'>,
   line: Line,
 ): void {
-  if (print === undefined) write(formatLine(line, screen, 'stdout'));
-  else print(line);
+  if (terminal.print === undefined) terminal.write(formatLine(line, terminal, 'stdout'));
+  else terminal.print(line);
 }
 
 export function isWarning(note: Note): note is Warning {

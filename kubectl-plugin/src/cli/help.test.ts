@@ -1,5 +1,6 @@
 import { Help } from 'commander';
 import { describe, expect, it } from 'vitest';
+import { Printer } from '../base/line.ts';
 import { longFlagOf } from '../base/option-spec.ts';
 import { createScreen } from '../base/terminal.ts';
 import type { CommandContext } from '../cluster/command-context.ts';
@@ -51,7 +52,7 @@ describe.each(EVERYDAY_COMMANDS)('%s --help', (path, spec) => {
 
   it.each(spec.examples ?? [])('accepts the example "%s", up to the connection', async (example) => {
     const connected = new Error('the command connects');
-    const terminal = { write: () => undefined, note: () => undefined };
+    const terminal = { printer: new Printer(), write: () => undefined, note: () => undefined };
     const context = { terminal, flags: {}, now: () => new Date(), connect: () => Promise.reject(connected) };
     const run = runProgram(ROOT, toArguments(example), terminal, () => context as unknown as CommandContext);
     await expect(run).rejects.toBe(connected);
@@ -62,7 +63,12 @@ describe('--help', () => {
   it('wraps prose on a narrow terminal, but no command', async () => {
     const print = async (stdout: number): Promise<string[]> => {
       let output = '';
-      const terminal = { write: (text: string) => void (output += text), screen: createScreen({ stdout }) };
+      const printer = new Printer();
+      const terminal = {
+        printer,
+        write: (text: string) => void (output += text),
+        screen: createScreen({ stdout }, printer),
+      };
       await runProgram(ROOT, ['--help'], terminal, () => expect.fail());
       return output.split('\n');
     };

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { Printer } from '../base/line.ts';
 import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
 import { EXIT_FINDING } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
@@ -38,7 +39,7 @@ async function runLine(line: string) {
   const exitCode = await runProgram(
     recorded(ROOT, '', calls),
     line === '' ? [] : line.split(' '),
-    { write: (text) => (output += text) },
+    { printer: new Printer(), write: (text) => (output += text) },
     (given) => {
       flags = given;
       return {} as CommandContext;

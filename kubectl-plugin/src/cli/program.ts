@@ -7,7 +7,6 @@ import { KUBE_FLAGS, type KubeFlags } from '../cluster/kube-flags.ts';
 import { type CommandContext, createCommandOptions } from '../cluster/command-context.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
-import { setClusterOptions } from '../base/programs.ts';
 import { toClusterOptions } from '../cluster/cluster-options.ts';
 import { formatLine, type Terminal } from '../base/terminal.ts';
 import { normalizeArguments } from './arguments.ts';
@@ -23,7 +22,7 @@ const USAGE_PREFIX = /^error: /;
 export async function runProgram(
   root: CommandSpec,
   given: readonly string[],
-  terminal: Pick<Terminal, 'write' | 'screen'>,
+  terminal: Pick<Terminal, 'write' | 'printer' | 'screen'>,
   openContext: (flags: KubeFlags) => CommandContext,
 ): Promise<ExitCode> {
   const args = normalizeArguments(given, root);
@@ -45,7 +44,7 @@ export async function runProgram(
     })
     .addHelpText('after', () =>
       formatTiers(root)
-        .map((line) => formatLine(line, terminal.screen, 'stdout'))
+        .map((line) => formatLine(line, terminal, 'stdout'))
         .join(''),
     );
   for (const flag of KUBE_FLAGS) program.addOption(createOption(flag).hideHelp(!flag.flags.startsWith('-n')));
@@ -68,7 +67,7 @@ export async function runProgram(
     if (load === undefined) return;
     command.action(async () => {
       const flags = kubeFlags(program.opts());
-      setClusterOptions(toClusterOptions(flags));
+      terminal.printer.clusterOptions = toClusterOptions(flags);
       const context = withUserTexts(openContext(flags), terminal, command.args);
       // If a parent command has an option of the same name, the commander library stores the value on the parent. So
       // read the options of the parent commands too.

@@ -3,6 +3,7 @@ import type { RequestOptions } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { toPlainText } from '../base/line.ts';
 import { reportError } from '../base/error-text.ts';
 import { createCredentialProgram, createCredentialProgramUser } from './credential-program.ts';
 
@@ -28,7 +29,7 @@ const answer = (status: object) => `echo '${JSON.stringify({ kind: 'ExecCredenti
 async function failure(asked: ReturnType<typeof program>): Promise<string> {
   return await asked.ready().then(
     () => '',
-    (error: unknown) => reportError(error).text,
+    (error: unknown) => toPlainText(reportError(error).text),
   );
 }
 

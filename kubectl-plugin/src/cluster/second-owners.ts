@@ -4,7 +4,6 @@
 import { toExported } from './exported-policy.ts';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
-import { shortList } from '../output/named.ts';
 import {
   type FieldPath,
   findApplier,
@@ -69,9 +68,9 @@ export function describeHeldFields({ removed, shared }: HeldFields): string {
     'the tool that applies this policy cannot remove fields that another field manager wrote first, such as a promotion',
   ];
   if (removed.length > 0)
-    parts.push(`These fields stay in force although the applied file lacks them: ${shortList(removed)}`);
+    parts.push(`These fields stay in force although the applied file lacks them: ${removed.join(', ')}`);
   if (shared.length > 0)
-    parts.push(`These fields would stay in force if you removed them from the file: ${shortList(shared)}`);
+    parts.push(`These fields would stay in force if you removed them from the file: ${shared.join(', ')}`);
   return parts.join('. ');
 }
 

@@ -3,7 +3,7 @@ import { execsOfViolations, simulate } from '@runtime-enforcer/api/learning/simu
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { readClusterPolicy, toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
-import { formatProse } from '../base/prose.ts';
+import { toPlainText } from '../base/line.ts';
 import type { PolicyDifference } from '../rules/policy-difference.ts';
 import { API_VERSION, MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
@@ -235,9 +235,9 @@ forAllScenes(
     if (command === undefined) return;
     const cluster = createFakeCluster();
     cluster.put(POLICIES, scene.written.own);
-    await cluster.run(formatProse(command).replace('kubectl runtime-enforcer ', ''));
+    await cluster.run(toPlainText(command).replace('kubectl runtime-enforcer ', ''));
     const changed = policyOf(cluster.get(POLICIES, 'web') ?? expect.fail('the policy is missing'));
-    expect(explainAlone(scene, file, changed).outcome, formatProse(command)).toBe('allowed');
+    expect(explainAlone(scene, file, changed).outcome, toPlainText(command)).toBe('allowed');
   },
 );
 

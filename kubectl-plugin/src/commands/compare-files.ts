@@ -28,7 +28,6 @@ import { clusterPolicyOf, clusterPolicyOrOutlineOf, policyOf } from '../cluster/
 import { isClusterPolicy, isMeantAsPolicy, namespaceOf } from '../cluster/policy-file.ts';
 import { describeHeldFields, findHeldFields } from '../cluster/second-owners.ts';
 import { diffLines } from '../output/line-diff.ts';
-import { shortList } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, printData } from '../output/print.ts';
 import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import {
@@ -128,7 +127,7 @@ function toBare(object: KubeObject): KubeObject {
 function findClusterPolicy(policies: readonly Manifest[], name: string, path: string): readonly Manifest[] {
   const named = policies.filter((each) => isClusterPolicy(each) && each.name === name);
   if (named.length > 0) return named;
-  const others = shortList(policies.map((each) => escapeUnprintable(`${each.kind} ${quote(each.name)}`)));
+  const others = policies.map((each) => escapeUnprintable(`${each.kind} ${quote(each.name)}`)).join(', ');
   throw new PluginError(
     `${quoteFile(path)} contains no cluster policy named ${quote(name)}, only ${others}`,
     'to compare every policy of the file with the cluster, leave out the name',
@@ -181,7 +180,7 @@ function findFileDifferences(stored: readonly KubeObject[], given: readonly Kube
       escapeUnprintable(line),
     );
     if (from === undefined) return [{ policy, difference: 'only in the files', lines: temporary }];
-    const lines = [...diffLines(specText(from), specText(to)).map(toPlainText), ...temporary];
+    const lines = [...diffLines(specText(from), specText(to)).map((line) => toPlainText(line)), ...temporary];
     return lines.length === 0 ? [] : [{ policy, difference: 'differs', lines }];
   });
 }

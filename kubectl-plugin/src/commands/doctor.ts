@@ -39,7 +39,9 @@ export const doctor: RunCommand = async (context, _operands, options) => {
   const examine = chooseExamination(options);
   if (terminal.interactive) terminal.note('Checking the cluster...');
   const report = await examine(context, options);
-  const findings = report.findings.toSorted(bySeverity).map(toPrintedFinding);
+  const findings = report.findings
+    .toSorted(bySeverity)
+    .map((each) => toPrintedFinding(each, terminal.printer));
   const wrong = findings.filter(({ severity }) => severity !== 'note').length;
   const exitCode = wrong > 0 ? EXIT_FINDING : EXIT_OK;
   if (isDataFormat(format)) {

@@ -135,7 +135,7 @@ function describeStatus(terminal: Terminal, policy: WorkloadPolicy): void {
         'Unreachable',
         shortList(
           lost.map(({ nodeName }) => nodeName),
-          'policy show -o yaml',
+          plugin`policy show -o yaml`,
         ),
       ),
     );

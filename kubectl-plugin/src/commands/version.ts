@@ -1,5 +1,6 @@
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { Prose } from '../base/prose.ts';
 import { fetchServerVersion, findComponents, imagesOf } from '../cluster/components.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { reportError } from '../base/error-text.ts';
@@ -21,7 +22,7 @@ export const version: RunCommand = async ({ terminal, connect }, _operands, opti
   }
   let server = '';
   let components: readonly { readonly component: string; readonly images: readonly string[] }[] = [];
-  let problem: string | undefined;
+  let problem: Prose | undefined;
   try {
     const connection = await connect();
     server = await fetchServerVersion(connection.client);

@@ -5,6 +5,7 @@ import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { readStoredStatus } from '@runtime-enforcer/api/status/stored-status';
+import { prose } from '../base/prose.ts';
 import { escapeLine, type Line } from '../base/line.ts';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
@@ -117,7 +118,7 @@ function readRows(
   listed: readonly KubeObject[],
   neighbours: readonly KubeObject[],
   wanted: Wanted,
-  note: (line: string) => void,
+  note: (line: Line) => void,
 ) {
   const byPolicy = listed.map((object) => rowsOf(object, wanted, note));
   const listedKeys = new Set(listed.map(objectKey));
@@ -194,11 +195,7 @@ function withDenials(
  * passes an error message to `note` and returns undefined. The spec is not parsed, so the violations are listed even if
  * a newer release wrote a spec field that this plugin does not know.
  */
-function rowsOf(
-  object: KubeObject,
-  wanted: Wanted,
-  note: (line: string) => void,
-): ViolationRow[] | undefined {
+function rowsOf(object: KubeObject, wanted: Wanted, note: (line: Line) => void): ViolationRow[] | undefined {
   try {
     const status = policyStatusOf(object);
     const place = { namespace: object.metadata.namespace ?? '', policy: object.metadata.name };
@@ -256,7 +253,7 @@ async function watchViolations(
     },
     onError: (error, waitMs) => {
       const again = waitMs > 0 ? ` (trying again in ${Math.ceil(waitMs / 1_000)} s)` : '';
-      terminal.note(`${reportError(error).text}${isMissingKind(error) ? '' : again}`);
+      terminal.note(prose`${reportError(error).text}${isMissingKind(error) ? '' : again}`);
     },
   });
   const signal = interruption();

@@ -77,7 +77,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
     .flatMap((facts) => {
       const managed = facts.policies.filter((each) => managerOf(each) === policy);
       const names = [policy, ...managed.map(({ metadata }) => metadata.name)];
-      const steps = new StepListing(facts, listReadiness(facts, clusterPolicies));
+      const steps = new StepListing(facts, listReadiness(facts, clusterPolicies), terminal.printer);
       const listed = steps.list(selector);
       if (showsAllMonitored) absent.push(...steps.listAbsent(listed));
       return withUnlistableNotes(listed, facts.policies, showsNote).filter(

@@ -11,7 +11,7 @@ import { type Command, grep, kubectl } from '../base/command.ts';
 import { agentStandings } from '../cluster/agent-standings.ts';
 import { isAwaitingKubelet, isReady, isTerminating, nodeOf } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
-import { counted, shortList } from '../output/named.ts';
+import { counted } from '../output/named.ts';
 import {
   aboutNode,
   type Cause,
@@ -144,7 +144,7 @@ function reportUnreachableNodes(names: readonly string[]): Finding[] {
     `${isOne ? 'The node is' : 'These nodes are'} unreachable. Policies cannot be confirmed on an unreachable node, so commands that wait for its pods fail, ` +
     'and their workloads do not become ready for protect mode. Start the node again. ' +
     'If the node will stay switched off, delete its Node object, which also removes its pods. To see when the node last reported:';
-  const subject = isOne ? aboutNode(first) : `${names.length} nodes (${shortList(names)})`;
+  const subject = isOne ? aboutNode(first) : `${names.length} nodes (${names.join(', ')})`;
   return [
     {
       check: 'agents',

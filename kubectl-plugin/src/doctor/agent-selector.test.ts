@@ -48,7 +48,7 @@ async function examine(
       webhooks: known([webhook('', { clientConfig: { service: { namespace: 'runtime-enforcer' } } })]),
       ...change,
     }),
-  ).map(toPrintedFinding);
+  ).map((each) => toPrintedFinding(each));
 }
 
 it.each([LINUX, undefined])('names a label that no node has, if the chart selects %j', async (ofChart) => {

@@ -15,7 +15,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { describeEnd } from '../base/duration.ts';
 import { clusterWords } from '../plans/protect/namespace-policy.ts';
 import { isNamespaced, clusterPolicyOf } from '../cluster/objects.ts';
-import { counted, shortList } from '../output/named.ts';
+import { counted } from '../output/named.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { monitorCommand } from '../views/advice/release-steps.ts';
 import { type CheckedContainers, findCovered, listCheckedContainers } from '../model/exception-coverage.ts';
@@ -67,7 +67,7 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
       check: 'unused-exceptions',
       severity: 'note',
       subject: subjectOf(policy),
-      message: `The policy has ${counted(unused.length, 'exception')} that no running container matches: ${shortList([...new Set(unused.map(describeScope))])}. Such an exception may be misspelled, or no longer needed. To list the exceptions:`,
+      message: `The policy has ${counted(unused.length, 'exception')} that no running container matches: ${[...new Set(unused.map(describeScope))].join(', ')}. Such an exception may be misspelled, or no longer needed. To list the exceptions:`,
       repair: listCommand(isNamespaced(policy) ? policy.metadata.namespace : undefined),
     });
   }

@@ -14,6 +14,7 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS, NAMESPACES } from '@runtime-enforcer/kube/resource-path';
+import { toPlainText } from '../base/line.ts';
 import {
   findComponents,
   GUARD_BINDINGS,
@@ -275,7 +276,11 @@ async function known<T>(request: Promise<T>): Promise<Known<T>> {
     return { ok: true, value: await request };
   } catch (error) {
     if (!(error instanceof ApiError) || error.code === 401) throw error;
-    return { ok: false, why: reportError(error).text.split('\n')[0] ?? '', isForbidden: error.code === 403 };
+    return {
+      ok: false,
+      why: toPlainText(reportError(error).lines[0] ?? ''),
+      isForbidden: error.code === 403,
+    };
   }
 }
 

@@ -1,7 +1,7 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { expect, it } from 'vitest';
-import { formatProse } from '../base/prose.ts';
+import { toPlainText } from '../base/line.ts';
 import { checkNodes, createCheckPod, mergeNodeFindings, parseCheckOutput } from './node-check.ts';
 import { toPrintedFinding } from './printed-finding.ts';
 
@@ -70,7 +70,7 @@ it.each([
     const node: KubeObject = { metadata: { name: 'n', labels: { [label]: 'x' } }, status: { nodeInfo } };
     const [finding] = parseCheckOutput(toOutput([check, 'missing', 'No.']), node);
     expect(
-      formatProse(finding?.message ?? '')
+      toPlainText(finding?.message ?? '')
         .split(' For this platform: ')[1]
         ?.slice(0, step?.length),
     ).toBe(step);
@@ -85,7 +85,7 @@ it('reports a finding of several nodes once', () => {
   }));
   expect(
     mergeNodeFindings(results)
-      .map(toPrintedFinding)
+      .map((each) => toPrintedFinding(each))
       .map(({ subject }) => subject),
   ).toEqual(['4 nodes (a, b, c, d)', 'node b']);
 });

@@ -1,5 +1,6 @@
 // Turns a finding of `doctor` into text. The checks do not use this file, so none depends on another one's wording.
-import { formatProse, isProse, type Prose, prose } from '../base/prose.ts';
+import { Printer } from '../base/line.ts';
+import { isProse, type Prose, prose } from '../base/prose.ts';
 import { listCommands } from '../plans/steps/step.ts';
 import { describeInNewPod, toEvidenceStep } from '../plans/steps/suggestion.ts';
 import type { Cause, Finding, PodReplacement, Subject } from './facts.ts';
@@ -11,15 +12,15 @@ export interface PrintedFinding extends Pick<Finding, 'check' | 'severity'> {
   readonly repair?: string | undefined;
 }
 
-export function toPrintedFinding(finding: Finding): PrintedFinding {
+export function toPrintedFinding(finding: Finding, printer = new Printer()): PrintedFinding {
   const { message, repair } = finding;
   const cause =
     repair && 'replacement' in repair ? adviseOnReplacement(message, repair) : { message, repair };
   return {
     ...finding,
-    subject: formatProse(formatSubject(finding.subject)),
-    message: formatProse(cause.message),
-    repair: cause.repair && formatProse(cause.repair),
+    subject: printer.format(formatSubject(finding.subject)),
+    message: printer.format(cause.message),
+    repair: cause.repair && printer.format(cause.repair),
   };
 }
 

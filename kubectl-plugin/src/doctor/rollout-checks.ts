@@ -8,6 +8,7 @@ import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import { CLUSTER_WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import { parseClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { prose } from '../base/prose.ts';
 import { kubectl, plugin } from '../base/command.ts';
 import { isReady } from '../cluster/components.ts';
 import { statusErrorOf } from '../cluster/objects.ts';
@@ -79,13 +80,13 @@ export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]
   if (stale.length > 0) {
     const names = shortList(
       stale.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`),
-      'policy list -A',
+      plugin`policy list -A`,
     );
     findings.push({
       check: 'controller',
       severity: 'error',
       subject: 'controller',
-      message: `The controller has not reported the latest change of these policies for more than two minutes, so their statuses are out of date: ${names}. To find the cause, read the log of the controller.`,
+      message: prose`The controller has not reported the latest change of these policies for more than two minutes, so their statuses are out of date: ${names}. To find the cause, read the log of the controller.`,
       repair: controller && logsOf(controller),
     });
   }

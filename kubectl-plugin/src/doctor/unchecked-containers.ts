@@ -7,7 +7,7 @@ import { kubectl } from '../base/command.ts';
 import { groupsOf } from '../base/groups.ts';
 import type { Pod } from '../base/kube-types.ts';
 import { isReady, nodeOf } from '../cluster/components.ts';
-import { counted, shortList } from '../output/named.ts';
+import { counted } from '../output/named.ts';
 import { parseMetrics } from './agent-checks.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
 import { standingsOf } from './progress.ts';
@@ -119,5 +119,5 @@ function nameContainers(containers: readonly unknown[]): string {
 function subjectOf(containers: readonly Omit<Unchecked, 'cause'>[]): string {
   const names = containers.map(({ pod, container, agent }) => `${pod}/${container} on node ${nodeOf(agent)}`);
   const kind = containers.length === 1 ? 'container' : `${counted(containers.length, 'container')}:`;
-  return `${kind} ${shortList(names)}`;
+  return `${kind} ${names.join(', ')}`;
 }

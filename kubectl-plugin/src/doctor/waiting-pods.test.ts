@@ -3,7 +3,8 @@ import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-n
 import { AGENT_COMPONENT, DAEMON_SET_CAUSE } from '@runtime-enforcer/api/resources/container-event';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { describe, expect, it } from 'vitest';
-import { formatProse, joinProse } from '../base/prose.ts';
+import { toPlainText } from '../base/line.ts';
+import { joinProse } from '../base/prose.ts';
 import { NODES, PODS, POLICIES } from '../cluster/objects.ts';
 import type { PodAndState } from '../model/pod-protection.ts';
 import { componentPod } from '../testing/component-pod.ts';
@@ -166,7 +167,7 @@ describe('an upgrade', () => {
       },
     ]);
     const facts = { ...(await healthy()), ...change };
-    expect(formatProse(joinProse([...rebootLines(facts), ...startupLines(facts)], '\n'))).not.toMatch(
+    expect(toPlainText(joinProse([...rebootLines(facts), ...startupLines(facts)], '\n'))).not.toMatch(
       /reboot/i,
     );
   });

@@ -11,7 +11,7 @@ import type { Pod } from '../base/kube-types.ts';
 import { type Prose, prose } from '../base/prose.ts';
 import { nodeOf } from '../cluster/components.ts';
 import type { PodAndState } from '../model/pod-protection.ts';
-import { counted, shortList } from '../output/named.ts';
+import { counted } from '../output/named.ts';
 import { execIn, findCause, parseMetrics } from './agent-checks.ts';
 import { aboutNode, type ClusterFacts, type Finding, isAboutNode, itemsOf } from './facts.ts';
 import { intendedNodeOf } from './stalled-pods.ts';
@@ -90,7 +90,7 @@ export function checkPassedDaemonSets(facts: ClusterFacts): readonly Finding[] {
     {
       check: 'gate',
       severity: 'warning',
-      subject: `${names.length === 1 ? 'DaemonSet' : 'DaemonSets'} ${shortList(names.toSorted())}`,
+      subject: `${names.length === 1 ? 'DaemonSet' : 'DaemonSets'} ${names.toSorted().join(', ')}`,
       message:
         "After a reboot, the agent's pod did not start for two minutes, so the gate let the pods of DaemonSets start unchecked. " +
         "If the agent depends on a DaemonSet that is named here, such as a network plugin, add its namespace to the chart's value admission.exemptNamespaces. " +

@@ -11,7 +11,6 @@ import {
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isFinished, labelsOf, type Pod, type PodTemplate } from '../base/kube-types.ts';
-import { shortList } from '../output/named.ts';
 
 /** Returns the containers that the next pod of a workload will have, including the sidecars injected into its pods. */
 export function predictContainers(template: PodTemplate, pods: readonly Pod[]): DeclaredContainers {
@@ -46,5 +45,5 @@ function compareNames(policy: string, { unused, unlisted }: ContainerCoverage, p
 
 function nameContainers(names: readonly string[]): string {
   if (names.length === 0) return 'no container';
-  return `${names.length === 1 ? 'container' : 'containers'} ${shortList(names)}`;
+  return `${names.length === 1 ? 'container' : 'containers'} ${names.join(', ')}`;
 }

@@ -1,7 +1,6 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { Command } from '../base/command.ts';
 import { type Prose, prose } from '../base/prose.ts';
-import { currentClusterOptions } from '../base/programs.ts';
 
 /** Names an object for a message, as in `WorkloadPolicy "web" in namespace "shop"`. */
 export function named(kind: string, { namespace, name }: Record<'namespace' | 'name', string>): string {
@@ -22,14 +21,10 @@ const SHOWN_NAMES = 5;
 
 /**
  * Joins names for a message, and shortens a long list, as in `a, b, c, d, e and 7 more (see "workloads -A")`.
- * @param listing the plugin command that shows all names. Without it, the list is never shortened.
+ * @param listing the command that shows all names
  */
-export function shortList(names: readonly string[], listing?: string): string;
-export function shortList(names: readonly string[], listing: Command): Prose;
-export function shortList(names: readonly string[], listing?: string | Command): Prose {
+export function shortList(names: readonly string[], listing: Command): Prose {
   const more = names.length - SHOWN_NAMES;
-  if (more <= 0 || listing === undefined) return names.join(', ');
-  const command =
-    typeof listing === 'string' ? [listing, ...currentClusterOptions().kubectl].join(' ') : listing.short();
-  return prose`${names.slice(0, SHOWN_NAMES).join(', ')} and ${more} more (see "${command}")`;
+  if (more <= 0) return names.join(', ');
+  return prose`${names.slice(0, SHOWN_NAMES).join(', ')} and ${more} more (see "${listing.short()}")`;
 }

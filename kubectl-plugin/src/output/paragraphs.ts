@@ -1,7 +1,7 @@
 // This file formats advice as sentences, each followed by its commands. The browser page loads this file too.
-import { distinct, formatProse, prose, toKey } from '../base/prose.ts';
+import { distinct, prose, toKey } from '../base/prose.ts';
 import { groupsOf } from '../base/groups.ts';
-import { indentLine, type Line, type Message, toCommandLine } from '../base/line.ts';
+import { indentLine, type Line, type Message, type Printer, toCommandLine } from '../base/line.ts';
 
 export type Paragraph = Message;
 
@@ -16,9 +16,9 @@ export interface PrintedMessage {
   readonly commands?: readonly string[];
 }
 
-export function toPrintedMessage({ text, commands }: Message): PrintedMessage {
-  if (commands === undefined) return { text: formatProse(text) };
-  return { text: formatProse(text), commands: commands.map((each) => formatProse(each)) };
+export function toPrintedMessage({ text, commands }: Message, printer: Printer): PrintedMessage {
+  if (commands === undefined) return { text: printer.format(text) };
+  return { text: printer.format(text), commands: commands.map((each) => printer.format(each)) };
 }
 
 export const ATTACK_TITLE = 'If this is an attack';

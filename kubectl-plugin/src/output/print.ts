@@ -2,7 +2,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
-import { formatProse, isProse } from '../base/prose.ts';
+import { isProse } from '../base/prose.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { fillJsonPath } from './json-path.ts';
@@ -24,7 +24,11 @@ export function printData(
   format: DataFormat,
   data: Readonly<Record<string, unknown>> | readonly unknown[],
 ): void {
-  const text = JSON.stringify(data, (_, value: unknown) => (isProse(value) ? formatProse(value) : value), 2);
+  const text = JSON.stringify(
+    data,
+    (_, value: unknown) => (isProse(value) ? terminal.printer.format(value) : value),
+    2,
+  );
   if (format.kind === 'json') {
     terminal.write(`${escapeInQuotes(text)}\n`);
     return;

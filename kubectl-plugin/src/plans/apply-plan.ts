@@ -3,7 +3,7 @@
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { prose, toKey } from '../base/prose.ts';
-import { escapeLine, escapeProse, type Line, toPlainText } from '../base/line.ts';
+import { escapeLine, escapeProse, type Line } from '../base/line.ts';
 import { parseDuration } from '../base/duration.ts';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
@@ -188,8 +188,7 @@ async function runBatch(
       await takeSteps(silent, await steps(), options);
     } catch (cause) {
       const [first = '', ...others] = reportError(cause).lines;
-      for (const line of [`${escapeUnprintable(title)}: ${toPlainText(first)}`, ...others])
-        terminal.note(line);
+      for (const line of [prose`${escapeUnprintable(title)}: ${first}`, ...others]) terminal.note(line);
       if (!triesAll) throw new PluginError(`stopped at ${title}`, remedy, { cause });
       failures.push(new PluginError(`${title} was not changed`, remedy, { cause }));
       return;

@@ -89,7 +89,7 @@ export function awaitPolicy(
         // before the timeout only if a node has the code `Failed`.
         const hasFailure = status.nodesWithIssues.values().some(({ code }) => code === 'Failed');
         if (status.phase === 'Failed' && (hasFailure || isLast)) {
-          const nodes = `${counted(status.failedNodes, 'node')} (${shortList([...status.nodesWithIssues.keys()].map(quote))})`;
+          const nodes = `${counted(status.failedNodes, 'node')} (${[...status.nodesWithIssues.keys()].map(quote).join(', ')})`;
           throw new PluginError(`${title} is not in force on ${nodes}`, remedy);
         }
         return { pending: `the policy is updated on ${status.successfulNodes} of ${total}`, timeout };
@@ -182,7 +182,7 @@ function warnOfLateNodes(statuses: Iterable<WorkloadPolicyStatus>): readonly War
   for (const { nodeName, code, message } of [...statuses].flatMap(listLateNodes))
     causes.set(nodeName, nodeName === MORE_NODES ? 'and more' : `${quote(nodeName)} (${message ?? code})`);
   if (causes.size === 0) return [];
-  return [{ warning: `the change is not confirmed on these nodes: ${shortList([...causes.values()])}` }];
+  return [{ warning: `the change is not confirmed on these nodes: ${[...causes.values()].join(', ')}` }];
 }
 
 /**

@@ -88,7 +88,7 @@ export async function healthy(): Promise<ClusterFacts> {
 }
 
 export const findings = async (change: Partial<ClusterFacts>) =>
-  diagnose({ ...(await healthy()), ...change }).map(toPrintedFinding);
+  diagnose({ ...(await healthy()), ...change }).map((each) => toPrintedFinding(each));
 export const metrics = (from: string, to: string): Partial<ClusterFacts> => ({
   agentMetrics: new Map([['runtime-enforcer/agent-1', known(METRICS.replace(from, to))]]),
 });

@@ -1,6 +1,7 @@
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import colors from 'picocolors';
+import { Printer } from '../base/line.ts';
 import { reportError } from '../base/error-text.ts';
 import type { ExitCode } from '../base/exit-code.ts';
 import type { Widths } from '../base/screen.ts';
@@ -35,13 +36,15 @@ export async function runPlugin(words: readonly string[], surroundings: Surround
   const { connect, answer, interruption = new AbortController().signal } = surroundings;
   let stdout = '';
   let stderr = '';
-  const screen = createScreen(surroundings.widths ?? {});
+  const printer = new Printer();
+  const screen = createScreen(surroundings.widths ?? {}, printer);
   const { terminal, noteOfServer } = withoutRepeatedWarnings({
+    printer,
     screen,
     colors: colors.createColors(false),
     interactive: answer !== undefined,
     write: (text) => void (stdout += text),
-    note: (line) => void (stderr += formatLine(line, screen, 'stderr')),
+    note: (line) => void (stderr += formatLine(line, { printer, screen }, 'stderr')),
     ask: () => Promise.resolve(typeof answer === 'function' ? answer() : answer),
   });
   const warnings = new Set<string>();

@@ -37,10 +37,10 @@ export async function serveUi(
   const { client, contextName } = connection;
   const scope = await findScope(connection, flags);
   const session = { context: flags.server ?? flags.cluster ?? contextName ?? '', scope: scope ?? '' };
-  const cache = new ClusterCache(client, scope);
+  const cache = new ClusterCache(client, scope, terminal.printer);
   const idle = new AbortController();
   const signal = AbortSignal.any([interruption(), idle.signal]);
-  const actions = createActionHandlers({ client, signal }, terminal);
+  const actions = createActionHandlers({ client, signal, printer: terminal.printer }, terminal);
   let idleTimer: NodeJS.Timeout | undefined;
   // An action for many workloads goes on after its page was closed, and can take longer than the idle time.
   const endUnlessBusy = (): void => {
@@ -50,6 +50,7 @@ export async function serveUi(
 
   const server = await startLocalServer({
     port,
+    printer: terminal.printer,
     files: await loadPageFiles(),
     handlers: {
       async 'GET /api/view'({ query }) {

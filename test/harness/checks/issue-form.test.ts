@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Printer } from '../../../kubectl-plugin/src/base/line.ts';
 import { runProgram } from '@runtime-enforcer/kubectl-plugin/cli/program';
 import { ROOT } from '@runtime-enforcer/kubectl-plugin/cli/root-command';
 import { expect, it } from 'vitest';
@@ -24,7 +25,7 @@ it('asks for the output of commands that the plugin has', async () => {
     const running = runProgram(
       ROOT,
       command.split(' '),
-      { write: () => undefined, screen: undefined },
+      { printer: new Printer(), write: () => undefined, screen: undefined },
       () => {
         throw parsed;
       },

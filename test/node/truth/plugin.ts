@@ -1,5 +1,4 @@
 import { execFileSync } from 'node:child_process';
-import { toPlainText } from '../../../kubectl-plugin/src/base/line.ts';
 import { reportError } from '../../../kubectl-plugin/src/base/error-text.ts';
 import { createTerminal, type Terminal } from '../../../kubectl-plugin/src/base/terminal.ts';
 import { runProgram } from '../../../kubectl-plugin/src/cli/program.ts';
@@ -26,15 +25,17 @@ export async function startPlugin(kubeconfig: string): Promise<Plugin> {
   async function run(line: string, onOutput?: (text: string) => void): Promise<CommandResult> {
     let stdout = '';
     let stderr = '';
+    const { colors, printer } = createTerminal();
     const terminal: Terminal = {
-      colors: createTerminal().colors,
+      colors,
+      printer,
       interactive: false,
       write(text) {
         stdout += text;
         onOutput?.(text);
       },
       note(text) {
-        stderr += `${toPlainText(text)}\n`;
+        stderr += `${printer.toPlainText(text)}\n`;
       },
       ask: () => Promise.resolve(undefined),
     };

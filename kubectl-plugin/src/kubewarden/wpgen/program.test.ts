@@ -1,7 +1,7 @@
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import colors from 'picocolors';
 import { expect, it } from 'vitest';
-import { toPlainText } from '../../base/line.ts';
+import { Printer, toPlainText } from '../../base/line.ts';
 import {
   EXAMPLE_IMAGE,
   exampleDeployment,
@@ -20,6 +20,7 @@ async function wpgen(line: string) {
   const args = `--color never ${line} --platform amd64 --image-src file --image-archive ${await writeImage([FILES])}`;
   const code = await runWpgen(args.split(' '), {
     colors,
+    printer: new Printer(),
     interactive: false,
     write: (text) => void (output.stdout += text),
     note: (text) => void (output.stderr += `${toPlainText(text)}\n`),

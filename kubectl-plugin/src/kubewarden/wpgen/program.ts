@@ -1,5 +1,6 @@
 import { Command, CommanderError, Option } from 'commander';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
+import { toPlainText } from '../../base/line.ts';
 import { createCommandOptions } from '../../cluster/command-context.ts';
 import { reportError } from '../../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../../base/exit-code.ts';
@@ -109,7 +110,7 @@ export async function runWpgen(args: readonly string[], terminal: Terminal): Pro
     return exitCode;
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_OK : EXIT_ERROR;
-    terminal.note(painter().red(reportError(error).text));
+    terminal.note(painter().red(toPlainText(reportError(error).text)));
     return EXIT_ERROR;
   }
 }

@@ -1,7 +1,8 @@
 // Builds the plan of `protect workloads` and `unprotect workloads`. workload-steps.ts decides what to do with each
 // workload. This file shows those steps in one table, and runs them in batches.
+import type { Line, Printer } from '../../base/line.ts';
 import { plugin } from '../../base/command.ts';
-import { formatProse, prose, type Prose } from '../../base/prose.ts';
+import { prose, type Prose } from '../../base/prose.ts';
 import { restrictPolicy } from '../../review/policy-restriction.ts';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -24,7 +25,7 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { containerNames, parseWorkload, templatePolicy } from '../../cluster/workloads.ts';
-import { counted, shortList } from '../../output/named.ts';
+import { counted } from '../../output/named.ts';
 import { type Column, formatTable } from '../../output/table.ts';
 import { warnOfUnreadyPods } from '../stalled-rollout.ts';
 import { describeWorkloads, type WorkloadDetails } from '../../model/workload-rows.ts';
@@ -99,7 +100,7 @@ export interface WorkloadPlan extends Plan {
 export async function listCandidates(
   { reader }: Connection,
   namespace: string | undefined,
-  note: (line: string) => void,
+  note: (line: Line) => void,
 ): Promise<readonly Candidate[]> {
   const readObjects = async () =>
     namespace === undefined
@@ -153,7 +154,8 @@ export function planWorkloads(
   const summary = (terminal: Terminal): void => {
     const width = terminal.screen?.widths.stdout;
     if (planned.length > 0) terminal.write(`${formatTable(planned, PLAN_COLUMNS, { width })}\n`);
-    if (leftOut.length > 0) terminal.write(`${formatTable(leftOut, LEFT_OUT_COLUMNS, { width })}\n`);
+    if (leftOut.length > 0)
+      terminal.write(`${formatTable(leftOut, createLeftOutColumns(terminal.printer), { width })}\n`);
     for (const effect of describeEffects(planned, rollout)) printLine(terminal, effect);
     printLine(terminal, `${counted(workloads.length, 'workload')}: ${counts}.`);
   };
@@ -181,10 +183,10 @@ export function planWorkloads(
   return { planned, leftOut, summary, notes, question: CONTINUE, steps };
 }
 
-function suggestNextStep({ workload, step: { next } }: Entry<ManualStep>): string {
+function suggestNextStep({ workload, step: { next } }: Entry<ManualStep>): Prose {
   if (next === undefined) return '';
   const { command } = toSuggestion(next, workload.stepRisks.find(next, workload), workload.row);
-  return formatProse(command?.short() ?? '');
+  return command?.short() ?? '';
 }
 
 const NAME_COLUMNS: readonly Column<Entry<unknown>>[] = [
@@ -200,11 +202,13 @@ const PLAN_COLUMNS: readonly Column<Entry>[] = [
   { title: 'LOOK AT', overflow: 'note', cell: ({ step }) => step.remarks.join(', ') || '-' },
 ];
 
-const LEFT_OUT_COLUMNS: readonly Column<Entry<ManualStep>>[] = [
-  ...NAME_COLUMNS,
-  { title: 'LEFT OUT BECAUSE', overflow: 'note', cell: ({ step }) => step.reason },
-  { title: 'NEXT STEP', overflow: 'verbatim', cell: suggestNextStep },
-];
+function createLeftOutColumns(printer: Printer): Column<Entry<ManualStep>>[] {
+  return [
+    ...NAME_COLUMNS,
+    { title: 'LEFT OUT BECAUSE', overflow: 'note', cell: ({ step }) => printer.format(step.reason) },
+    { title: 'NEXT STEP', overflow: 'verbatim', cell: (entry) => printer.format(suggestNextStep(entry)) },
+  ];
+}
 
 function remarksOn(entry: Entry): readonly string[] {
   const { workload, step } = entry;
@@ -241,7 +245,7 @@ function describeRisks(planned: readonly Entry[]): readonly string[] {
   const risks = planned.flatMap((entry) => risksOf(entry).map((text) => ({ text, title: titleOf(entry) })));
   return Array.from(
     Map.groupBy(risks, ({ text }) => text),
-    ([text, group]) => `${shortList(group.map(({ title }) => title))}: ${text}`,
+    ([text, group]) => `${group.map(({ title }) => title).join(', ')}: ${text}`,
   );
 }
 

@@ -1,6 +1,8 @@
 // Decides the next step that gives a workload its own allow-list, or takes it away. The progress so far is read from
 // the objects in the cluster, so an interrupted command continues where it stopped when it is run again.
 import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
+import { plugin } from '../../base/command.ts';
+import { type Prose, prose } from '../../base/prose.ts';
 import { restrictPolicy } from '../../review/policy-restriction.ts';
 import { describeFile } from '../../forecast/denial-causes.ts';
 import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
@@ -43,7 +45,7 @@ export interface AutomaticStep {
 
 export interface ManualStep {
   readonly kind: 'manual';
-  readonly reason: string;
+  readonly reason: Prose;
   /** The command to suggest to the user for this workload, unless no command helps. */
   readonly next: Step | undefined;
   /**
@@ -361,7 +363,9 @@ function findProtectStep(workload: WorkloadDetails): WorkloadStep {
   }
   const denied = findActiveDenials(own);
   if (denied.length > 0)
-    return manual(`protect mode would deny ${shortList(denied, 'violations')}`, { kind: 'violations' });
+    return manual(prose`protect mode would deny ${shortList(denied, plugin`violations`)}`, {
+      kind: 'violations',
+    });
   // An acknowledgement accepts that a program will be denied. But without its entrypoint, a container cannot start.
   const entrypoint = forecastViolations(own, workload).find(stopsContainer)?.exec;
   if (entrypoint !== undefined) {
@@ -391,7 +395,7 @@ function containersIn({ spec }: WorkloadPolicy, mode: PolicyMode): readonly stri
 
 function describeOwnModes(policy: WorkloadPolicy, mode: PolicyMode): readonly string[] {
   const names = containersIn(policy, mode);
-  return names.length === 0 ? [] : [`container ${shortList(names)} stays in ${mode} mode`];
+  return names.length === 0 ? [] : [`container ${names.join(', ')} stays in ${mode} mode`];
 }
 
 function findSharing(
@@ -404,7 +408,7 @@ function findSharing(
 }
 
 function describeSharing({ ownUsers }: WorkloadDetails): string {
-  return `the policy is shared by ${shortList(ownUsers)}`;
+  return `the policy is shared by ${ownUsers.join(', ')}`;
 }
 
 function labelOf({ metadata }: Pod): string | undefined {
@@ -420,6 +424,6 @@ function automatic(
   return { kind: 'automatic', actions, policy, remarks, warnings: [] };
 }
 
-export function manual(reason: string, next?: Step): ManualStep {
+export function manual(reason: Prose, next?: Step): ManualStep {
   return { kind: 'manual', reason, next };
 }

@@ -1,7 +1,7 @@
 // Builds the list of workloads that the command `workloads` and the browser page show, each with its next step.
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
-import { formatProse } from '../../base/prose.ts';
+import type { Printer } from '../../base/line.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import type { AbsentWorkload } from '../../forecast/absent-workloads.ts';
 import { formatStep, type ListedStep } from '../../forecast/readiness-report.ts';
@@ -45,8 +45,10 @@ export class StepListing {
   readonly #workloads: readonly WorkloadDetails[];
   readonly #waiting: ReadonlyMap<NamedReadiness, AdvisedStep>;
   readonly #risks: StepRisks;
+  readonly #printer: Printer;
 
-  constructor(namespace: Namespace, verdicts: readonly NamedReadiness[]) {
+  constructor(namespace: Namespace, verdicts: readonly NamedReadiness[], printer: Printer) {
+    this.#printer = printer;
     this.#namespace = namespace;
     this.#verdicts = verdicts;
     this.#workloads = describeWorkloads(namespace);
@@ -81,8 +83,8 @@ export class StepListing {
         if (waiting !== undefined) return { ...withNote(), ...waiting };
         const { command, note = '' } = (step && this.#suggest(step, workload, verdict)) ?? {};
         const listed = {
-          ...withNote(formatProse(note)),
-          nextStep: formatProse(command?.short() ?? ''),
+          ...withNote(this.#printer.format(note)),
+          nextStep: this.#printer.format(command?.short() ?? ''),
           advice: '',
         };
         return verdict === undefined ? listed : { ...listed, readiness: verdict.readiness };
@@ -131,11 +133,14 @@ export class StepListing {
         { text, commands: listCommands(toEvidenceStep(risk.denial), subject) },
       ];
     }
-    const listed = { kind: LISTED_KINDS[step.kind], advice: advice.map((each) => toPrintedMessage(each)) };
+    const listed = {
+      kind: LISTED_KINDS[step.kind],
+      advice: advice.map((each) => toPrintedMessage(each, this.#printer)),
+    };
     const pointer = risk?.kind === 'unknown' ? 'run NEXT STEP without --dry-run' : 'see NEXT STEP';
     const isReplaced = risk !== undefined && risk.kind !== 'unknown';
     return {
-      nextStep: formatProse(
+      nextStep: this.#printer.format(
         command?.short({ hasOptionsLast: isReplaced }) ?? preview?.with('--dry-run').short() ?? '',
       ),
       readiness: { ...verdict.readiness, step: listed },

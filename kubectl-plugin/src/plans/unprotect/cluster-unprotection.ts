@@ -65,7 +65,7 @@ export async function planClusterRelease(
   const notes =
     mode === undefined && others.length > 0
       ? [
-          `These other cluster policies stay in force, unless you select one of them with --name: ${shortList(others)}`,
+          `These other cluster policies stay in force, unless you select one of them with --name: ${others.join(', ')}`,
         ]
       : [];
   const isDown = await isControllerDown(reader);

@@ -21,7 +21,7 @@ import {
   storedManagerOf,
   withSpec,
 } from '../../cluster/objects.ts';
-import { named, shortList } from '../../output/named.ts';
+import { named } from '../../output/named.ts';
 import { readNamespace } from '../../model/namespace-reader.ts';
 import { listPolicies } from '../../model/protection-facts.ts';
 import { describeLost, findLost } from '../rules/lost-violations.ts';
@@ -181,7 +181,7 @@ export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly Pr
   const denying = [...new Set(policies)].filter(({ spec }) => hasProtectMode(spec));
   return Array.from(Map.groupBy(denying, managerOf), ([manager, group]) => {
     const names = [...new Set(group.map(({ metadata }) => metadata.namespace))];
-    const where = `${names.length === 1 ? 'namespace' : 'the namespaces'} ${shortList(names)}`;
+    const where = `${names.length === 1 ? 'namespace' : 'the namespaces'} ${names.join(', ')}`;
     const [policy, operands] =
       manager === undefined
         ? ['A policy for all pods', ['namespace', ...names]]

@@ -7,7 +7,6 @@ import type { Action, Outcome, Permission, Progress, RunningAction } from '../se
 import type { Frame, WorkloadList } from '../server/views.ts';
 import { type Route, toQuery } from '../server/route.ts';
 import { observeServerTime } from '../../base/cluster-clock.ts';
-import { pluginPrefix, setClusterOptions } from '../../base/programs.ts';
 
 const TOKEN = 'token';
 const RETRY_MS = 1_000;
@@ -31,6 +30,13 @@ export function takeToken(): void {
   if (token === null) return;
   localStorage.setItem(TOKEN, token);
   history.replaceState(null, '', '/');
+}
+
+let lastPrefix = 'kubectl runtime-enforcer';
+
+/** Returns the beginning of a suggested command, with the options that the user gave to `ui`, such as `--context`. */
+export function pluginPrefix(): string {
+  return lastPrefix;
 }
 
 async function request<Result>(path: string, init: RequestInit): Promise<Result> {
@@ -155,7 +161,7 @@ export function useFrame(route: Route): LiveFrame {
           const signal = AbortSignal.any([left.signal, AbortSignal.timeout(VIEW_TIMEOUT_MS)]);
           const frame = await request<Frame>(`view?${query}&after=${after}`, { signal });
           after = frame.revision;
-          setClusterOptions(frame.clusterOptions);
+          lastPrefix = frame.pluginPrefix;
           setLive({ frame, shown: route });
         } catch (error) {
           if (left.signal.aborted) return;

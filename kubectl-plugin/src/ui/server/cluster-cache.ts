@@ -9,6 +9,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { toContainerEvents } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
+import { Printer } from '../../base/line.ts';
 import type { Event } from '../../base/kube-types.ts';
 import { MUTATING_WEBHOOKS, PRODUCT_SELECTOR, toComponents } from '../../cluster/components.ts';
 import {
@@ -37,6 +38,7 @@ const MODEL_LIFETIME_MS = 10_000;
 
 export interface ClusterSnapshot {
   readonly revision: number;
+  readonly printer: Printer;
   /**
    * The objects and derived data of each namespace, sorted by name. It is undefined until every watch has loaded its
    * initial list, or has found that its resource is forbidden or not served.
@@ -75,7 +77,10 @@ export class ClusterCache {
    */
   #agents = toAgentFacts(undefined);
 
-  constructor(client: ApiClient, scope: string | undefined) {
+  readonly #printer: Printer;
+
+  constructor(client: ApiClient, scope: string | undefined, printer = new Printer()) {
+    this.#printer = printer;
     this.#watches = createWatches(client, scope, (namespace) => this.#onChange(namespace));
   }
 
@@ -92,6 +97,7 @@ export class ClusterCache {
     const namespaces = all.some((watch) => watch.isLoading()) ? undefined : this.#currentModels();
     return {
       revision: this.#revision,
+      printer: this.#printer,
       namespaces,
       clusterPolicies: clusterPolicies.values(),
       areClusterPoliciesHidden: clusterPolicies.isForbidden(),
@@ -158,7 +164,7 @@ export class ClusterCache {
       // without Events, so a missing permission for them must not stop that check. The plugin's commands do the same.
       forbidden: this.#listForbidden().filter((plural) => plural !== EVENTS.plural),
     });
-    return toNamespaceModel(namespace, clusterPolicies.values().filter(isParsed));
+    return toNamespaceModel(namespace, clusterPolicies.values().filter(isParsed), this.#printer);
   }
 }
 

@@ -6,7 +6,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { formatProse, isProse } from '../../base/prose.ts';
+import { Printer } from '../../base/line.ts';
 import { reportError } from '../../base/error-text.ts';
 import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
@@ -39,6 +39,7 @@ export interface PageFile {
 }
 
 export interface LocalServerOptions {
+  readonly printer?: Printer;
   /** The port to listen on, or 0 to pick any free port. */
   readonly port: number;
   /** The static files by URL path. They are served without the token, so they must hold no data from the cluster. */
@@ -87,7 +88,12 @@ export async function startLocalServer(options: LocalServerOptions): Promise<Loc
 
   server.on('request', (request, response) => {
     void reply(request)
-      .catch((error: unknown) => refusal(error instanceof UsageError ? 400 : 500, reportError(error).text))
+      .catch((error: unknown) =>
+        refusal(
+          error instanceof UsageError ? 400 : 500,
+          (options.printer ?? new Printer()).toPlainText(reportError(error).text),
+        ),
+      )
       .then(({ status, type, text }) =>
         response
           .writeHead(status, {
@@ -121,7 +127,7 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
  * JSON response. A tenant could use such characters to disguise a name.
  */
 function toPrintable(_key: string, value: unknown): unknown {
-  return isProse(value) ? escapeUnprintable(formatProse(value)) : value;
+  return typeof value === 'string' ? escapeUnprintable(value) : value;
 }
 
 function isSameSecret(one: string, other: string): boolean {

@@ -9,6 +9,7 @@ import { isTrial, managerOf, summarizePolicies } from '@runtime-enforcer/api/pol
 import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
+import type { Printer } from '../../base/line.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { isFinished } from '../../base/kube-types.ts';
 import { listReadiness } from '../../forecast/listed-readiness.ts';
@@ -56,8 +57,12 @@ interface NamespacedMonitor {
 /** The objects of a namespace, and what the page derives from them, such as workload states and grouped violations. */
 export type NamespaceModel = Readonly<ReturnType<typeof toNamespaceModel>>;
 
-export function toNamespaceModel(contents: Namespace, clusterPolicies: readonly ClusterWorkloadPolicy[]) {
-  const steps = new StepListing(contents, listReadiness(contents, clusterPolicies));
+export function toNamespaceModel(
+  contents: Namespace,
+  clusterPolicies: readonly ClusterWorkloadPolicy[],
+  printer: Printer,
+) {
+  const steps = new StepListing(contents, listReadiness(contents, clusterPolicies), printer);
   const { policies } = contents;
   const { agentNodes, installedNodes } = contents.agents;
   const pods = contents.pods?.filter((pod) => !isFinished(pod)) ?? [];
@@ -99,7 +104,9 @@ export function toNamespaceModel(contents: Namespace, clusterPolicies: readonly 
     violations: groupViolations(
       policies.filter(isReadable).map((policy) => markVolumes(contents, policy)),
       contents.pods && new Map(pods.map((pod) => [pod.metadata.name, pod])),
+      printer,
     ),
+    printer,
     nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),
   };
 }

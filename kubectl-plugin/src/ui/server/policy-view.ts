@@ -16,7 +16,7 @@ import {
 } from '@runtime-enforcer/api/resources/rule-settings';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { plugin } from '../../base/command.ts';
-import { formatProse, prose } from '../../base/prose.ts';
+import { prose } from '../../base/prose.ts';
 import { oncePerObject } from '../../base/memoize.ts';
 import { listDeniedFiles } from '../../views/advice/denial-warning.ts';
 import { forecastSwitch } from '../../forecast/forecast.ts';
@@ -43,11 +43,7 @@ import type { ViolationGroup } from './violation-groups.ts';
 import { reportingOf, toViolationPage } from './violation-view.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 
-function describeUnreported(): string {
-  return formatProse(
-    prose`No node has reported this policy yet. If this message stays, run ${plugin`doctor`}.`,
-  );
-}
+const UNREPORTED = prose`No node has reported this policy yet. If this message stays, run ${plugin`doctor`}.`;
 
 /**
  * The summary of a policy that tables and headings show. For a cluster policy, `namespace` is empty and the counts are
@@ -76,7 +72,10 @@ export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page
   return {
     kind: 'policy' as const,
     policy: toPolicyRow(policy, model),
-    warnings: [...(notReady?.map(({ message }) => message) ?? [describeUnreported()]), ...pathWarnings(spec)],
+    warnings: [
+      ...(notReady?.map(({ message }) => message) ?? [model.printer.format(UNREPORTED)]),
+      ...pathWarnings(spec),
+    ],
     nodes: [
       ...reportedProblems(policy),
       ...(status ? listTransitioning(status) : []).map((each) => toNodeRow(each.nodeName, each)),

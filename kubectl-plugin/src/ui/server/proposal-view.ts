@@ -1,4 +1,4 @@
-import { formatProse } from '../../base/prose.ts';
+import type { Printer } from '../../base/line.ts';
 import { plugin } from '../../base/command.ts';
 import { oncePerObject } from '../../base/memoize.ts';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
@@ -70,7 +70,7 @@ export function toProposalView(proposal: WorkloadPolicyProposal, model: Namespac
         name,
         isEditable: spec.rulesByContainer.has(name),
         coverage: describeCoverage(coverage),
-        gaps: describeLearningGaps(coverage, metadata),
+        gaps: describeLearningGaps(coverage, metadata, model.printer),
         /** The tree that shows which program starts which. It is empty if no callers were learned. */
         tree: tree.some(({ programs }) => programs.length > 0) ? tree : [],
         /**
@@ -86,8 +86,11 @@ export function toProposalView(proposal: WorkloadPolicyProposal, model: Namespac
 }
 
 /** Turns what the plan of a promotion has found into warnings that name the buttons of the page. */
-export function describeFindings({ proposal, containers, varied }: LearningFindings): string[] {
-  const gaps = containers.flatMap((coverage) => describeLearningGaps(coverage, proposal.metadata));
+export function describeFindings(
+  { proposal, containers, varied }: LearningFindings,
+  printer: Printer,
+): string[] {
+  const gaps = containers.flatMap((coverage) => describeLearningGaps(coverage, proposal.metadata, printer));
   const varying = varied.map(
     ({ containerName, pattern }) =>
       `container ${containerName} ran several programs that match ${pattern}. To allow the next such program too, first choose "Use pattern"`,
@@ -99,7 +102,11 @@ export function describeFindings({ proposal, containers, varied }: LearningFindi
   return [...gaps, ...varying, ...risks];
 }
 
-function describeLearningGaps(coverage: ContainerCoverage, { namespace, name }: ObjectRef): string[] {
+function describeLearningGaps(
+  coverage: ContainerCoverage,
+  { namespace, name }: ObjectRef,
+  printer: Printer,
+): string[] {
   const command = plugin`proposal review ${name} -n ${namespace} --add-draft`;
   return [
     ...describeGaps(coverage, 'choose "Add program"').map(
@@ -107,7 +114,7 @@ function describeLearningGaps(coverage: ContainerCoverage, { namespace, name }: 
     ),
     ...volumeGaps(
       [coverage],
-      `To add further programs that the image is likely to start, run: ${formatProse(command)}`,
+      `To add further programs that the image is likely to start, run: ${printer.format(command)}`,
     ),
   ];
 }

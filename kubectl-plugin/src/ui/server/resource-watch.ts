@@ -6,6 +6,7 @@ import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector, type WatchedObjects } from '@runtime-enforcer/kube/reflector';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { SilentWatchError } from '@runtime-enforcer/kube/watch';
+import { toPlainText } from '../../base/line.ts';
 import { isMissingKind } from '../../cluster/objects.ts';
 import { reportError } from '../../base/error-text.ts';
 
@@ -74,7 +75,7 @@ export function createResourceWatch<Value>(options: ResourceWatchOptions<Value>)
         failure = undefined;
         void reflector.stop();
       } else if (error instanceof SilentWatchError) failure = 'the API server does not answer';
-      else [failure] = reportError(error).text.split('\n');
+      else failure = toPlainText(reportError(error).lines[0] ?? '');
       onChange();
     },
   });

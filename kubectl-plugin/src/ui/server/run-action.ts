@@ -4,9 +4,9 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { isProse } from '../../base/prose.ts';
+import { isProse, type Prose } from '../../base/prose.ts';
 import { PluginError, UsageError } from '../../base/plugin-error.ts';
-import { type Line, toPlainText, toVerbatimLines } from '../../base/line.ts';
+import { type Line, Printer, toVerbatimLines } from '../../base/line.ts';
 import { reportError } from '../../base/error-text.ts';
 import type { Terminal } from '../../base/terminal.ts';
 import { type Connection, withNewReader } from '../../cluster/connection.ts';
@@ -61,6 +61,7 @@ import { listPolicies } from '../../model/protection-facts.ts';
 
 interface ActionTarget {
   readonly client: ApiClient;
+  readonly printer?: Printer;
   /** When this signal aborts, the action stops before its next request to the API server. */
   readonly signal: AbortSignal;
   /** Receives each line that reports progress or a result. */
@@ -78,7 +79,7 @@ type PagePlan = Plan & { readonly table?: Outcome['plan'] };
  * not throw, but returns a failure in the field `error`.
  */
 export async function runAction(
-  { client, signal, onOutput }: ActionTarget,
+  { client, printer = new Printer(), signal, onOutput }: ActionTarget,
   action: Action,
   phase: ActionPhase,
 ): Promise<Outcome> {
@@ -86,17 +87,23 @@ export async function runAction(
   const notes: string[] = [];
   const warnings: string[][] = [];
   const guarded = new WriteGuard(client, phase, signal);
+  /** Returns the text of a line for the page, or nothing if the line is only for the command line. */
+  function toPageLines(line: Line): string[] {
+    const onPage = typeof line === 'object' && 'onPage' in line ? line.onPage : undefined;
+    return onPage === '' ? [] : printer.toPlainText(onPage ?? line).split('\n');
+  }
   const terminal: Terminal = {
     colors: colors.createColors(false),
     interactive: false,
-    write: (text) => void output.push(...toVerbatimLines(text).map(toPlainText)),
+    printer,
+    write: (text) => void output.push(...toVerbatimLines(text).flatMap(toPageLines)),
     print(line) {
-      for (const text of toPlainText(line).split('\n')) {
+      for (const text of printer.toPlainText(line).split('\n')) {
         output.push(text);
         onOutput?.(text);
       }
     },
-    progress: (line) => onOutput?.(toPlainText(line)),
+    progress: (line) => onOutput?.(printer.toPlainText(line)),
     note: (line) => void notes.push(...toPageLines(line)),
     warn({ warning, commands, onPage, details = [] }) {
       const lines = [{ text: warning, commands, onPage }, ...details].flatMap(toPageLines);
@@ -116,7 +123,7 @@ export async function runAction(
     dryRun: phase.kind === 'preview' ? 'server' : 'none',
   } as const;
   let table: Outcome['plan'];
-  let error: readonly string[] = [];
+  let error: readonly Prose[] = [];
   const shortfall: string[] = [];
   try {
     for await (const plan of makePlans(connection, action, terminal)) {
@@ -135,7 +142,7 @@ export async function runAction(
       if (missed === undefined) continue;
       const details = missed.details.flatMap(toPageLines);
       if (guarded.writes().changes.length === 0) throw new PluginError(missed.problem, details.join('\n'));
-      shortfall.push(toPlainText(missed.problem), ...details);
+      shortfall.push(printer.toPlainText(missed.problem), ...details);
     }
   } catch (cause) {
     const isStopped =
@@ -148,23 +155,25 @@ export async function runAction(
       error = [`The preview ${cause.message}.`, ...describeFailure(cause.cause)];
     else error = describeFailure(cause);
   }
-  return { plan: table, output, notes, warnings, shortfall, ...guarded.writes(), error };
+  return {
+    plan: table,
+    output,
+    notes,
+    warnings,
+    shortfall,
+    ...guarded.writes(),
+    error: error.flatMap(toPageLines),
+  };
 }
 
-/** Returns the text of a line for the page, or nothing if the line is only for the command line. */
-function toPageLines(line: Line): string[] {
-  const onPage = typeof line === 'object' && 'onPage' in line ? line.onPage : undefined;
-  return onPage === '' ? [] : toPlainText(onPage ?? line).split('\n');
-}
-
-function describeFailure(error: unknown): string[] {
+function describeFailure(error: unknown): readonly Prose[] {
   // The remedy of a UsageError says how to correct a command line.
   if (error instanceof UsageError) return [`error: ${error.message}`];
   const remedy = error instanceof PluginError && !isProse(error.remedy) && error.remedy;
   const shown = remedy
     ? new PluginError(error.problem, { ...remedy, text: remedy.onPage ?? remedy.text })
     : error;
-  return reportError(shown).lines.map(toPlainText);
+  return reportError(shown).lines;
 }
 
 /**
@@ -237,7 +246,10 @@ async function makePlan(
     case 'promote': {
       const promotion = { ...action, restricts: action.restrict === true, deniesDrift: true };
       const { findings, notes = [], ...plan } = await planPromotion(connection, promotion);
-      return { ...plan, notes: [...toWarnings(findings ? describeFindings(findings) : []), ...notes] };
+      return {
+        ...plan,
+        notes: [...toWarnings(findings ? describeFindings(findings, terminal.printer) : []), ...notes],
+      };
     }
     case 'setMode':
       return await planMode(connection, action.name, action.mode);
@@ -312,7 +324,7 @@ async function planClosing(
 async function planSelection(
   connection: Connection,
   { workloads: selected, mode }: Extract<Action, { kind: 'protectWorkloads' }>,
-  { note }: Terminal,
+  { note, printer }: Terminal,
 ): Promise<PagePlan> {
   const found: Candidate[] = [];
   const missing: (WorkloadRef & { reason: string })[] = [];
@@ -344,7 +356,7 @@ async function planSelection(
     })),
     leftOut: [
       ...missing,
-      ...leftOut.map(({ workload, step }) => ({ ...placeOf(workload), reason: step.reason })),
+      ...leftOut.map(({ workload, step }) => ({ ...placeOf(workload), reason: printer.format(step.reason) })),
     ],
     unchanged: found.length - planned.length - leftOut.length,
   };

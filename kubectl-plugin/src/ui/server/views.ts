@@ -5,7 +5,7 @@ import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { plugin } from '../../base/command.ts';
-import { formatProse, prose, type Prose } from '../../base/prose.ts';
+import { prose, type Prose } from '../../base/prose.ts';
 import { counted, named } from '../../output/named.ts';
 import { READINESS_VALUES } from '../../forecast/readiness-report.ts';
 import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../views/words.ts';
@@ -31,7 +31,6 @@ import { formatCsv } from '../../output/csv.ts';
 import { CSV_COLUMNS } from '../../forecast/listed-workload.ts';
 import { STATES } from '../../model/workload-row.ts';
 import { describeRecentlyDisplaced } from '../../views/violations/displaced-violations.ts';
-import { currentClusterOptions } from '../../base/programs.ts';
 
 /** The number of violations that the overview shows. */
 const SUMMARY_ROWS = 8;
@@ -55,18 +54,16 @@ interface Session {
  * clusters.
  */
 export function toFrame(snapshot: ClusterSnapshot, route: Route, session: Session) {
-  const { revision, failure, namespaces = [] } = snapshot;
+  const { revision, failure, namespaces = [], printer } = snapshot;
   return {
     ...session,
-    /**
-     * The options that select the cluster, such as `--context`. The page adds them to the commands that it suggests.
-     */
-    clusterOptions: currentClusterOptions(),
+    /** The beginning of the commands that the page suggests by itself, with options such as `--context`. */
+    pluginPrefix: printer.format(plugin``),
     revision,
     failure,
     /** Messages that say why the view may be incomplete, for example because the user may not read a resource. */
     notices: [...noticesOf(snapshot), ...noticesOfDisplaced(selectNamespaces(snapshot, route))].map((each) =>
-      formatProse(each),
+      printer.format(each),
     ),
     /** The number of active violations, counted as the command `violations` lists them. */
     violations: namespaces.reduce((sum, { violations }) => sum + countViolations(violations), 0),

@@ -3,6 +3,7 @@ import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
+import { Printer } from '../../base/line.ts';
 import { describeShellMismatch } from '../../explain/shell-mismatch.ts';
 import { nameFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import {
@@ -50,6 +51,7 @@ type Row = ReturnType<typeof distinctViolations>[number];
 export function groupViolations(
   policies: readonly WorkloadPolicy[],
   pods?: NamespacePods,
+  printer = new Printer(),
 ): readonly ViolationGroup[] {
   const groups = Map.groupBy(distinctViolations(policies), ({ namespace, policy, record }) => {
     const { containerName, executablePath, action, reason, origin, caller } = record;
@@ -66,7 +68,9 @@ export function groupViolations(
   const guided = new Map(
     policies.map((each) => [each, adviseNow(each, policies, each.status?.violations ?? [])]),
   );
-  return Array.from(groups, ([key, rows]) => toGroup(key, rows, guided, stored, pods)).sort(compareGroups);
+  return Array.from(groups, ([key, rows]) => toGroup(key, rows, guided, stored, pods, printer)).sort(
+    compareGroups,
+  );
 }
 
 function sumOf(rows: readonly Pick<Row, 'record'>[]): ViolationRecord {
@@ -79,6 +83,7 @@ function toGroup(
   guided: ReadonlyMap<WorkloadPolicy, readonly StoredAdvice[]>,
   stored: NamespaceEvidence,
   pods: NamespacePods,
+  printer: Printer,
 ) {
   const merged = sumOf(rows);
   const { containerName: container, executablePath: executable } = merged;
@@ -156,7 +161,10 @@ function toGroup(
      * Two sets of instructions: one in case the exec is an attack, and one in case the workload needs the program. The
      * list is empty if the policy now allows the exec.
      */
-    branches: branches.map(({ title, advice }) => ({ title, advice: advice.map(toPrintedMessage) })),
+    branches: branches.map(({ title, advice }) => ({
+      title,
+      advice: advice.map((each) => toPrintedMessage(each, printer)),
+    })),
     danger: dangerOf(executable)?.why,
     /** The Kubernetes users who ran `kubectl exec` or `kubectl debug` in the container at the time of the violation. */
     users: distinct('matchedUsers'),

@@ -11,7 +11,7 @@ import { isFull } from '@runtime-enforcer/api/status/violations/violation-status
 import { groupsOf } from '../../base/groups.ts';
 import { indentLine, type Line, type Verbatim } from '../../base/line.ts';
 import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
-import { counted, shortList } from '../../output/named.ts';
+import { counted } from '../../output/named.ts';
 import { settingsCommand, remedyCommand } from './violation-remedies.ts';
 import type { ShellSuggestion, SuggestedEntry } from '../../advice/present-advice.ts';
 
@@ -65,7 +65,7 @@ export function describeSuggestions<Offer extends ShellSuggestion>(
     const byCaller = Map.groupBy(first.entries, ({ starts }) => starts[0]?.caller ?? 'an unknown program');
     for (const [caller, own] of byCaller) {
       const paths = new Set(own.flatMap(({ starts }) => starts.map(({ executablePath }) => executablePath)));
-      lines.push(`${describeCovered(first)}: ${caller} starts ${shortList([...paths])}`);
+      lines.push(`${describeCovered(first)}: ${caller} starts ${[...paths].join(', ')}`);
       for (const entry of own) {
         const index = first.entries.indexOf(entry);
         const advice = adviseOnAll((offer) => adviseOnEntry(offer, offer.entries[index], place));
@@ -111,7 +111,7 @@ function describeEntry(entry: SuggestedEntry): Line[] {
       : 'further shells, without a recorded command';
   return [
     indentLine(text === undefined ? { verbatim: `(${missing})` } : toShellCommandLine(text)),
-    `    seen ${times}${programs.length > 0 ? `; it ${verb} ${shortList(programs)}` : ''}`,
+    `    seen ${times}${programs.length > 0 ? `; it ${verb} ${programs.join(', ')}` : ''}`,
     ...remarksOn(entry).map((remark) => `    ${remark}`),
   ];
 }

@@ -14,7 +14,6 @@ import {
 } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
-import { shortList } from '../../output/named.ts';
 
 /** A name that no container has. Looking it up gives the rules for the containers that the policy does not list. */
 const OTHER_CONTAINER = '';
@@ -49,7 +48,7 @@ export function describeWithdrawal(
   if (lost === undefined) return `Nothing more will be denied in ${scope}.`;
   const { allowed = [], allowedPatterns = [], ...others } = lost;
   const what = hasNoSettings(others)
-    ? shortList([...allowed, ...allowedPatterns])
+    ? [...allowed, ...allowedPatterns].join(', ')
     : `What ${formatSettings(lost)} allows`;
   return `${what} will be denied in ${scope}, unless another rule allows it.`;
 }

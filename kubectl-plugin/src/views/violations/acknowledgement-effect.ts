@@ -12,7 +12,7 @@ import { describeEnd, toTimestamp } from '../../base/duration.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
 import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
-import { counted, shortList } from '../../output/named.ts';
+import { counted } from '../../output/named.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnRecording } from '../advice/next-steps.ts';
 import { adviseNow } from '../../advice/present-advice.ts';
@@ -70,5 +70,5 @@ function describeTextRecording(policy: KubeObject, records: readonly ViolationRe
 }
 
 function listPrograms(records: readonly ViolationRecord[]): string {
-  return shortList([...new Set(records.map(({ executablePath }) => executablePath || 'further programs'))]);
+  return [...new Set(records.map(({ executablePath }) => executablePath || 'further programs'))].join(', ');
 }

@@ -1,3 +1,4 @@
+import type { Prose } from '../../base/prose.ts';
 import { reportError } from '../../base/error-text.ts';
 import type { Namespaces } from '../../model/namespace-reader.ts';
 
@@ -8,7 +9,7 @@ export const HIDDEN_EVENTS_WARNING =
  * Returns the reasons why the states of pods may be wrong: the statuses may be out of date, Events cannot be listed, or
  * a policy can be parsed only in part.
  */
-export function listStateWarnings({ agents, areEventsHidden, unreadable }: Namespaces): string[] {
+export function listStateWarnings({ agents, areEventsHidden, unreadable }: Namespaces): Prose[] {
   const notes = agents?.outage === undefined ? [] : [`warning: ${agents.outage}`];
   if (areEventsHidden) notes.push(HIDDEN_EVENTS_WARNING);
   return [...notes, ...unreadable.map((error) => reportError(error).text)];

@@ -1,4 +1,4 @@
-import { pluginPrefix } from '../../../base/programs.ts';
+import { pluginPrefix } from '../plugin-client.ts';
 import { counted } from '../../../output/named.ts';
 import { READINESS_NAMES, READINESS_VALUES } from '../../../forecast/readiness-report.ts';
 import { ALLOW_LIST_STAGES } from '../../../views/words.ts';

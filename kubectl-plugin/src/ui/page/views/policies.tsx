@@ -28,7 +28,7 @@ import { NextProposal } from './proposal.tsx';
 import type { ViewOf } from '../../server/views.ts';
 import type { ExceptionRow, PolicyRow } from '../../server/policy-view.ts';
 import { toHref } from '../routing.ts';
-import { pluginPrefix } from '../../../base/programs.ts';
+import { pluginPrefix } from '../plugin-client.ts';
 
 export function Policies({ view }: { view: ViewOf<'policies'> }) {
   return (

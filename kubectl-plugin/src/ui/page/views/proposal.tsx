@@ -24,7 +24,7 @@ import { Filters, Search, Table } from '../components/lists.tsx';
 import { SelectionBar, useSelection } from '../components/selection.tsx';
 import { describeWorkload, ProtectWorkloads } from '../components/workloads.tsx';
 import { currentRoute, toHref } from '../routing.ts';
-import { pluginPrefix } from '../../../base/programs.ts';
+import { pluginPrefix } from '../plugin-client.ts';
 
 type Edit = Extract<Action, { kind: 'editProposal' }>;
 

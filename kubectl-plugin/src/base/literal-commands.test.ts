@@ -10,7 +10,7 @@ const COMMENT = /^\s*(\/\/|\/?\*)/;
 const LITERAL_COMMAND =
   /\bkubectl (\$\{|cluster-info|(runtime-enforcer|annotate|auth|config|create|delete|describe|drain|edit|get|label|logs|patch|rollout|scale|wait) |(exec|debug|apply -f) [-$])|\bhelm (install|upgrade|rollback|uninstall) ([-$]|runtime)/;
 
-it('begins every printed command with a name of programs.ts', () => {
+it('writes no suggested command as a plain string, which would lack options such as --context', () => {
   const files = globSync('**/*.{ts,tsx}', { cwd: SOURCES }).filter((file) => !EXEMPT.test(file));
   const literals = files.flatMap((file) =>
     readFileSync(join(SOURCES, file), 'utf8')
