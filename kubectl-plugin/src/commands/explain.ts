@@ -31,7 +31,7 @@ import type { ExecQuery, PodVolume } from '../explain/known-file.ts';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { NamespaceEvidence, type ViolationEvidence } from '../evidence/violation-evidence.ts';
-import { escapeLine, type Line } from '../base/line.ts';
+import { escapeLine, type Line, type Message } from '../base/line.ts';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
@@ -52,7 +52,7 @@ import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findSelectedExclusion, uncheckedReason } from '../model/pod-protection.ts';
 import { findInitFilling, mountOf } from '../model/pod-volumes.ts';
 import { findAgents, findContainerEvents, listPodsByName, listPolicies } from '../model/protection-facts.ts';
-import { formatParagraphs, formatBranches, type Paragraph } from '../output/paragraphs.ts';
+import { formatBranches } from '../output/paragraphs.ts';
 import type { NamespacePods } from '../views/advice/attack-response.ts';
 import { describeFoundRunning, describeGaps } from '../views/violations/undenied-runs.ts';
 import { formatEvidence } from '../views/violations/violation-evidence.ts';
@@ -123,7 +123,7 @@ interface Explanation {
    * concerns only the one exec that the user asked about.
    */
   readonly storedSteps: readonly StoredAdvice[];
-  readonly releaseSteps: readonly Paragraph[];
+  readonly releaseSteps: readonly Message[];
 }
 
 /**
@@ -351,7 +351,7 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   }
   const suspicion = nextSteps.find((step) => step.suspicion !== undefined)?.suspicion;
   const caution = `No violation is stored for this exec. If one occurs, it may be an attack, because ${suspicion?.why ?? ''}.`;
-  yield* formatParagraphs(suspicion === undefined ? need : [{ text: caution }, ...need]);
+  yield* suspicion === undefined ? need : [{ text: caution }, ...need];
 }
 
 function* adviceOnProblem(verdict: ExecDecision, nodeName: string): Generator<Prose> {

@@ -10,15 +10,8 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { groupsOf } from '../base/groups.ts';
-import { indentLine, type Line } from '../base/line.ts';
-import {
-  type Paragraph,
-  ATTACK_TITLE,
-  formatParagraphs,
-  formatBranches,
-  joinEqualParagraphs,
-  NEED_TITLE,
-} from '../output/paragraphs.ts';
+import { indentLine, type Line, type Message } from '../base/line.ts';
+import { ATTACK_TITLE, formatBranches, joinEqualParagraphs, NEED_TITLE } from '../output/paragraphs.ts';
 import { counted } from '../output/named.ts';
 import { adviseOnAttack } from '../views/advice/attack-response.ts';
 import { withImageReasons } from '../model/lasting-scope.ts';
@@ -65,9 +58,9 @@ export interface Listing {
 
 /** The suggestions for allowing the programs in the listed violations of one policy. */
 interface Needs {
-  readonly advice: readonly Paragraph[];
+  readonly advice: readonly Message[];
   readonly offers: readonly ShellSuggestion[];
-  readonly releaseSteps?: readonly Paragraph[];
+  readonly releaseSteps?: readonly Message[];
 }
 
 /** The listed violations of one policy. */
@@ -123,10 +116,8 @@ function listSummaries(
   const commands = listExplainCommands(findGravest(findings), rows);
   const text = 'To see the details of a violation, and how to respond if it is an attack, run for example:';
   const explaining = commands.length === 0 ? [] : [{ text, commands }];
-  const summarize = (others: readonly Paragraph[], closing: readonly string[] = []): Line[] => [
-    ...formatParagraphs(
-      attacks.length > 0 ? [...attacks, ...explaining, ...others] : [...others, ...explaining],
-    ),
+  const summarize = (others: readonly Message[], closing: readonly string[] = []): Line[] => [
+    ...(attacks.length > 0 ? [...attacks, ...explaining, ...others] : [...others, ...explaining]),
     ...closing,
     'To see the full advice for these violations, run this command again with -o wide.',
   ];
@@ -165,7 +156,7 @@ async function describeInFull(
   );
   const needs = [
     ...describeNeeds(ofPolicies),
-    ...formatParagraphs(shared),
+    ...shared,
     ...describeUnadvised(groups.slice(MAX_ADVISED_POLICIES)),
   ];
   // The command `workloads` suggests running `violations --workload`. A user who follows that suggestion should always
@@ -178,8 +169,8 @@ async function describeInFull(
     { text: 'To acknowledge these violations without allowing the programs:', commands: acknowledging },
     { text: 'To see why a program is not allowed:', commands: listExplainCommands(gravest, rows) },
   ].filter(({ commands }) => commands.length > 0);
-  const lines = formatParagraphs([...remarksOn(rows), ...explainCopies(groups)].map((text) => ({ text })));
-  if (gravest === undefined) return [...lines, ...needs, ...formatParagraphs(closing)];
+  const lines = [...remarksOn(rows), ...explainCopies(groups)].map((text) => ({ text }));
+  if (gravest === undefined) return [...lines, ...needs, ...closing];
 
   const { namespace } = gravest.policy.metadata;
   const keyOf = (exec: ViolationRecord) =>
@@ -204,7 +195,7 @@ async function describeInFull(
     ]),
     ...needs.map(indentLine),
     '',
-    ...formatParagraphs(closing),
+    ...closing,
   ];
 }
 
@@ -213,7 +204,7 @@ async function describeInFull(
  * instructions for an attack cover only the workload of `gravest`, so the result also says how to get them for the
  * other workloads.
  */
-function describeFurtherAttacks(gravest: Finding, findings: readonly Finding[]): Paragraph[] {
+function describeFurtherAttacks(gravest: Finding, findings: readonly Finding[]): Message[] {
   const covered = nameWorkload(gravest);
   const further = findings.filter((each) => mayBeAttack(each) && nameWorkload(each) !== covered);
   if (further.length === 0) return [];
@@ -262,7 +253,7 @@ function describeUnadvised(groups: readonly Group[]): Line[] {
   const names = groups.map(({ policy: { metadata } }) => `${metadata.namespace}/${metadata.name}`);
   const { name, namespace } = first.policy.metadata;
   const text = `Advice is left out for ${violations} of these policies: ${names.join(', ')}. To see that advice, list one policy at a time:`;
-  return formatParagraphs([{ text, commands: [plugin`violations --policy ${name} -n ${namespace}`] }]);
+  return [{ text, commands: [plugin`violations --policy ${name} -n ${namespace}`] }];
 }
 
 /** Explains names such as `cluster-policy` in the column POLICY, which belong to the copies of a cluster policy. */
@@ -296,10 +287,10 @@ function describeNeeds(needs: readonly Needs[]): Line[] {
   const advice = joinEqualParagraphs(needs.flatMap((each) => each.advice));
   const offers = needs.flatMap((each) => each.offers);
   return [
-    ...formatParagraphs(advice),
+    ...advice,
     ...describeSuggestions(offers, 'violations', adviseOnRecordingEnd),
-    ...formatParagraphs(adviseOnAllWorkloads(offers)),
-    ...formatParagraphs(needs.flatMap(({ releaseSteps = [] }) => releaseSteps)),
+    ...adviseOnAllWorkloads(offers),
+    ...needs.flatMap(({ releaseSteps = [] }) => releaseSteps),
   ];
 }
 
@@ -307,7 +298,7 @@ function describeNeeds(needs: readonly Needs[]): Line[] {
  * Suggests `policy allow --from-violations -A` for a cluster policy, if the user would otherwise have to run several
  * commands to allow its recorded shell commands.
  */
-function adviseOnAllWorkloads(offers: readonly ShellSuggestion[]): Paragraph[] {
+function adviseOnAllWorkloads(offers: readonly ShellSuggestion[]): Message[] {
   const served = offers.filter(({ steps }) =>
     steps.some(({ options }) => findApplied(options, '--from-violations -A')),
   );
@@ -386,7 +377,7 @@ function isOfOneWorkload({ rows }: Listing): boolean {
 async function adviseOnAllowedElsewhere(
   client: ApiClient,
   offers: readonly ShellSuggestion[],
-): Promise<Paragraph[]> {
+): Promise<Message[]> {
   const denied = offers
     .filter(({ policy }) => managerOf(policy) !== undefined)
     .flatMap(({ steps }) =>

@@ -1,9 +1,7 @@
 // This file formats advice as sentences, each followed by its commands. The browser page loads this file too.
-import { distinct, prose, toKey } from '../base/prose.ts';
+import { distinct, toKey } from '../base/prose.ts';
 import { groupsOf } from '../base/groups.ts';
-import { indentLine, type Line, type Message, type Printer, toCommandLine } from '../base/line.ts';
-
-export type Paragraph = Message;
+import { indentLine, type Line, type Message, type Printer } from '../base/line.ts';
 
 export interface Branch<Advice = Message> {
   readonly title: string;
@@ -25,7 +23,7 @@ export const ATTACK_TITLE = 'If this is an attack';
 export const NEED_TITLE = 'If the workload needs it';
 
 /** Merges paragraphs that have the same sentence into one paragraph with all their commands. */
-export function joinEqualParagraphs(paragraphs: readonly Paragraph[]): Paragraph[] {
+export function joinEqualParagraphs(paragraphs: readonly Message[]): Message[] {
   return groupsOf(paragraphs, ({ text }) => toKey(text)).map((equal) => ({
     text: equal[0].text,
     commands: distinct(equal.flatMap(({ commands = [] }) => commands)),
@@ -33,34 +31,9 @@ export function joinEqualParagraphs(paragraphs: readonly Paragraph[]): Paragraph
 }
 
 /**
- * Returns each sentence, followed by its commands on lines of their own. The caller must escape unprintable characters
- * before printing.
- */
-export function formatParagraphs(paragraphs: readonly Paragraph[]): Line[] {
-  return paragraphs.flatMap(({ text, commands = [] }) => [text, ...commands.map(toCommandLine)]);
-}
-
-/**
- * Formats each sentence with its commands below it, as {@link formatParagraphs} does. There is one difference if the
- * output goes to a pipe: a sentence with exactly one command then shares its line with that command.
- */
-export function formatCompactParagraphs(paragraphs: readonly Paragraph[]): Line[] {
-  return paragraphs.flatMap((each): Line[] => {
-    const [command, ...others] = each.commands ?? [];
-    return command === undefined || others.length > 0
-      ? formatParagraphs([each])
-      : [{ text: prose`${each.text} ${command}` }];
-  });
-}
-
-/**
  * Formats alternatives such as "If this is an attack", each as an empty line, a title and the indented advice. The
  * caller must escape unprintable characters before printing.
  */
 export function formatBranches(branches: readonly Branch[]): Line[] {
-  return branches.flatMap(({ title, advice }) => [
-    '',
-    `${title}:`,
-    ...formatParagraphs(advice).map(indentLine),
-  ]);
+  return branches.flatMap(({ title, advice }) => ['', `${title}:`, ...advice.map(indentLine)]);
 }

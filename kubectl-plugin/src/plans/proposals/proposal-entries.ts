@@ -17,7 +17,6 @@ import type { Connection } from '../../cluster/connection.ts';
 import { objectAt, proposalOf, PROPOSALS, withReadStatus } from '../../cluster/objects.ts';
 import { findUnused } from '../../cluster/proposal-workload.ts';
 import { counted } from '../../output/named.ts';
-import { formatParagraphs } from '../../output/paragraphs.ts';
 import { changeWarnings, type EditedObject, editProposal, toRemoval } from '../../rules/rule-edits.ts';
 import { type Plan, reporting, saying, type Shortfall, toWarnings } from '../plan.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
@@ -115,7 +114,7 @@ function describeUnlisted(
   const text = 'A proposal lists each program with all symbolic links resolved. To remove what it lists:';
   return {
     warnings,
-    shortfall: { problem, details: formatParagraphs([{ text, commands: [deny(targets)] }]) },
+    shortfall: { problem, details: [{ text, commands: [deny(targets)] }] },
   };
 }
 

@@ -5,9 +5,8 @@ import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-chan
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { type Command, plugin } from '../../base/command.ts';
-import { distinct } from '../../base/prose.ts';
+import { distinct, withCommand } from '../../base/prose.ts';
 import type { Note } from '../../base/terminal.ts';
-import { formatCompactParagraphs } from '../../output/paragraphs.ts';
 import { remedyCommand } from '../../views/advice/violation-remedies.ts';
 import { clusterWords, hasImageFiles, IMAGE_SETTINGS } from './namespace-policy.ts';
 
@@ -40,5 +39,6 @@ export function suggestInitFiles(policies: readonly WorkloadPolicy[]): Note[] {
   );
   if (lacking.length === 0) return [];
   const text = 'To also allow the files that init containers left on an emptyDir, as a new policy does:';
-  return formatCompactParagraphs([{ text, commands: distinct(lacking.map(initFilesCommand)) }]);
+  const commands = distinct(lacking.map(initFilesCommand));
+  return [commands.length === 1 ? withCommand(text, commands[0]) : { text, commands }];
 }

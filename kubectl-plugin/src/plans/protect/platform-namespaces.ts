@@ -12,7 +12,6 @@ import { type Command, plugin } from '../../base/command.ts';
 import { listOf, type Pod, unchecked } from '../../base/kube-types.ts';
 import { indentLine } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
-import { formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { clusterWords } from './namespace-policy.ts';
 import type { Namespace } from '../../model/namespace.ts';
@@ -54,7 +53,7 @@ export async function previewPlatform(
     {
       warning:
         'the policy applies to software that nodes may depend on. Such software often runs programs from the host, or programs that it has written itself. If protect mode denies such a program, that can make a node unusable:',
-      details: [...lines, ...formatParagraphs([advice])].map(indentLine),
+      details: [...lines, advice].map(indentLine),
     },
   ];
 }

@@ -1,6 +1,7 @@
 // Suggests commands for a workload that is not ready for protect mode. The commands allow what the workload runs, or
 // start recording its arguments. Users may paste them all, so no command here allows a suspected attack, or lets an
 // application run any shell command. A command can still be broad, for example by allowing the files of the host.
+import type { Message } from '../../base/line.ts';
 import { plugin } from '../../base/command.ts';
 import type { Advice, AdvisedExec } from '../../advice/adviser.ts';
 import type { BulkException, LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
@@ -8,7 +9,7 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
-import { joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
+import { joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnToken } from '../../views/exceptions/left-commands.ts';
 import { listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
@@ -48,7 +49,7 @@ export class ReadinessAdvice {
    * the commands start recording them. The result is empty if the workload was deleted, or if there is no rule that the
    * preview may suggest, such as for a shell that would have to be allowed for any command.
    */
-  of(workload: WorkloadCheck): Paragraph[] {
+  of(workload: WorkloadCheck): Message[] {
     const { denied, observation, scopes } = workload;
     if (scopes.length === 0) return [];
     const unknown = observation.gap?.record;
@@ -77,7 +78,7 @@ export class ReadinessAdvice {
    * deliberately has no command to paste. The result is empty if no narrow rule could allow any of those shell
    * commands. A shell command that is held back only because it seems to contain a token does not count.
    */
-  adviseOnReview({ denied }: WorkloadCheck): Paragraph[] {
+  adviseOnReview({ denied }: WorkloadCheck): Message[] {
     const own = denied.flatMap(({ exec }) => this.#listShells().get(exec) ?? []);
     const left = own.flatMap(({ grant, step }) => findLeft(grant, step) ?? []);
     if (left.every(({ cause, settings }) => cause === 'token' || settings === undefined)) return [];
@@ -104,7 +105,7 @@ export class ReadinessAdvice {
    * policy is not, so the policy is treated as being in monitor mode. That gives a longer recording, which also sees
    * weekly tasks.
    */
-  #adviseOnRecording(execs: readonly AdvisedExec[]): Paragraph[] {
+  #adviseOnRecording(execs: readonly AdvisedExec[]): Message[] {
     const monitoring: WorkloadPolicy = { ...this.#policy, spec: { ...this.#policy.spec, mode: 'monitor' } };
     const placed = execs.map((exec) => this.#facts.place(exec));
     return adviseOnRecording(adviseNow(monitoring, this.#facts.policies, placed), 'preview');
@@ -123,7 +124,7 @@ export class ReadinessAdvice {
   }
 }
 
-export function adviseOnBulkAllow(manager: string): Paragraph {
+export function adviseOnBulkAllow(manager: string): Message {
   const commands = [plugin`policy allow ${manager} --from-violations -A`];
   return { text: 'To review the recorded shell commands and allow them:', commands };
 }
@@ -140,7 +141,7 @@ function isWritten({ entries }: BulkException, step: Advice): boolean {
   return entries.some((entry) => entry === step.entry);
 }
 
-function adviseOnShell(grant: BulkException, step: Advice): Paragraph[] {
+function adviseOnShell(grant: BulkException, step: Advice): Message[] {
   const { policy, container, settings, scope } = grant;
   if (isWritten(grant, step)) {
     const manager = managerOf(policy);

@@ -10,9 +10,9 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { describeGap } from '../../evidence/evidence-gaps.ts';
 import { READINESS_CAUSES, type ReadinessCause } from '../../forecast/readiness.ts';
 import { formatAge } from '../../base/duration.ts';
-import { indentLine, type Line, toCommandLine } from '../../base/line.ts';
+import { indentLine, type Line, type Message, toCommandLine } from '../../base/line.ts';
 import type { Note } from '../../base/terminal.ts';
-import { type Paragraph, joinEqualParagraphs } from '../../output/paragraphs.ts';
+import { joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { clusterRecordingCommand } from '../../views/advice/violation-remedies.ts';
@@ -173,7 +173,7 @@ class PrintedCommands {
   /** For each command, the first workload for which it was printed. */
   readonly #titles = new Map<string, string>();
 
-  format(advice: readonly Paragraph[], workloads: readonly PreviewedWorkload[]): Line[] {
+  format(advice: readonly Message[], workloads: readonly PreviewedWorkload[]): Line[] {
     const lines: Line[] = [];
     for (const { text, commands = [] } of advice) {
       lines.push(text);
@@ -193,7 +193,7 @@ function describeObstacle({ title, obstacle, observedMs, scopes }: PreviewedWork
   return `${title}${scopes.length === 0 ? ' (not found)' : ''}: ${reason}`;
 }
 
-function adviseOnCredential({ obstacle, denied }: PreviewedWorkload, context: TaskContext): Paragraph[] {
+function adviseOnCredential({ obstacle, denied }: PreviewedWorkload, context: TaskContext): Message[] {
   if (obstacle?.cause !== 'shell' || context.offersShells) return [];
   const text = findUnlistableCredential(denied.map(({ exec }) => exec));
   return text === undefined ? [] : [{ text }];
@@ -204,7 +204,7 @@ function adviseOnCredential({ obstacle, denied }: PreviewedWorkload, context: Ta
  * and otherwise shows its details. Finding the command is slow, so this is skipped for a shell command if the preview
  * already suggests one command for the shells of all workloads.
  */
-function adviseOnRemedy(workload: PreviewedWorkload, context: TaskContext): Paragraph[] {
+function adviseOnRemedy(workload: PreviewedWorkload, context: TaskContext): Message[] {
   const { obstacle, denied, target, records, scopes } = workload;
   let [finding] = denied;
   if (obstacle?.cause === 'shell') {
@@ -232,7 +232,7 @@ function hasActiveCommand({ target, denied }: PreviewedWorkload): boolean {
   return denied.some(({ exec }) => exec.arguments !== undefined && active.includes(exec));
 }
 
-function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: PreviewedWorkload): Paragraph[] {
+function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: PreviewedWorkload): Message[] {
   const { policy } = workload.target;
   switch (cause) {
     case 'intrusion': {
@@ -285,7 +285,7 @@ function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: Previe
  * Returns the advice for workloads whose shell commands would be denied. It suggests
  * `policy allow --from-violations -A` only if that command would allow something for at least one of them.
  */
-function adviseOnShells(group: readonly PreviewedWorkload[], context: TaskContext): Paragraph[] {
+function adviseOnShells(group: readonly PreviewedWorkload[], context: TaskContext): Message[] {
   if (context.offersShells) return [];
   const byTarget = Map.groupBy(group.filter(hasActiveCommand), ({ target }) => target);
   const hasBulkGrant = byTarget.entries().some(([target, own]) => {
@@ -298,7 +298,7 @@ function adviseOnShells(group: readonly PreviewedWorkload[], context: TaskContex
 function adviseOnShell(
   workload: PreviewedWorkload,
   { hasBulkGrant }: { readonly hasBulkGrant: boolean },
-): Paragraph {
+): Message {
   const { target, denied, namespace } = workload;
   const { policy } = target;
   const manager = managerOf(policy);

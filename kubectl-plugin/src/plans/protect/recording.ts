@@ -17,7 +17,7 @@ import { isEnabled, type Settings } from '@runtime-enforcer/api/resources/rule-s
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeEnd } from '../../base/duration.ts';
-import { indentLine } from '../../base/line.ts';
+import { indentLine, type Message } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import {
@@ -28,7 +28,6 @@ import {
   objectAt,
   withSpec,
 } from '../../cluster/objects.ts';
-import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { namespacedExceptions } from '../../rules/policy-exceptions.ts';
 import { clusterRecordingCommand, remedyCommand } from '../../views/advice/violation-remedies.ts';
 import { type Plan, reporting } from '../plan.ts';
@@ -80,7 +79,7 @@ export function warnAfterClusterOmit(
   policy: ClusterWorkloadPolicy,
   scopes: readonly ExceptionScope[],
 ): Warning[] {
-  const ends: Paragraph[] = [];
+  const ends: Message[] = [];
   for (const exception of policy.spec.exceptions.filter(isRecording)) {
     const copy = toNamedCopy(policy, exception);
     if (recordsIn(copy, exception, scopes)) ends.push(toWithdrawal(copy, exception));
@@ -136,12 +135,12 @@ function recordsIn(
   return false;
 }
 
-function toWarning(ends: readonly Paragraph[]): Warning[] {
+function toWarning(ends: readonly Message[]): Warning[] {
   const warning = `the arguments of violations are still being recorded (${RECORDING_COST}):`;
-  return ends.length === 0 ? [] : [{ warning, details: formatParagraphs(ends).map(indentLine) }];
+  return ends.length === 0 ? [] : [{ warning, details: ends.map(indentLine) }];
 }
 
-function listEndsInCluster(policy: ClusterWorkloadPolicy): Paragraph[] {
+function listEndsInCluster(policy: ClusterWorkloadPolicy): Message[] {
   const { name } = policy.metadata;
   const ends = policy.spec.exceptions
     .filter(isRecording)
@@ -158,7 +157,7 @@ function toNamedCopy(policy: ClusterWorkloadPolicy, exception: PolicyException):
   return { metadata: { ...metadata, name: `cwp/${policy.metadata.name}` }, spec };
 }
 
-function listEnds(policy: WorkloadPolicy): Paragraph[] {
+function listEnds(policy: WorkloadPolicy): Message[] {
   const ends = [...writtenRules(policy.spec)]
     .filter(([, rules]) => isRecording(rules))
     .map(([container]) => toContainerEnd(policy, container));
@@ -166,7 +165,7 @@ function listEnds(policy: WorkloadPolicy): Paragraph[] {
   return [...ends, ...exceptions.map((each) => toWithdrawal(policy, each))];
 }
 
-function toContainerEnd(policy: WorkloadPolicy, container: string): Paragraph {
+function toContainerEnd(policy: WorkloadPolicy, container: string): Message {
   return {
     text: `To end the recording in ${container === OTHER_CONTAINERS ? 'the default rules' : `container ${container}`} of policy ${policy.metadata.name}:`,
     commands: [remedyCommand(policy, container, { violationArguments: 'Omit' })],
@@ -177,7 +176,7 @@ function isRecording(rules: { readonly executables?: Settings; readonly until?: 
   return isEnabled(rules.executables, 'violationArguments') && !hasEnded(rules, clusterNowMs());
 }
 
-function toWithdrawal(policy: WorkloadPolicy, exception: PolicyException): Paragraph {
+function toWithdrawal(policy: WorkloadPolicy, exception: PolicyException): Message {
   const { namespace, container = OTHER_CONTAINERS, until } = exception;
   const scope = { ...exception, isEverywhere: namespace === undefined };
   const end = until === undefined ? '' : `, before ${describeEnd(until, clusterNowMs())}`;

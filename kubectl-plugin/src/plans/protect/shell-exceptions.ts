@@ -14,13 +14,12 @@ import { findOmission } from '../../advice/bulk-allowance.ts';
 import { findApplied, type Option } from '../../advice/outlets.ts';
 import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
 import { narrowestScope } from '../../evidence/narrow-scope.ts';
-import { indentLine } from '../../base/line.ts';
+import { indentLine, type Message } from '../../base/line.ts';
 import { confirm, type Note } from '../../base/terminal.ts';
 import { counted } from '../../output/named.ts';
 import { workloadKeyOf } from '../../model/workload-rows.ts';
 import type { Plan } from '../plan.ts';
 import type { PreviewTarget } from './protection-preview.ts';
-import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
 import { describeCovered, describeSuggestions } from '../../views/advice/shell-suggestions.ts';
 import { settingsCommand } from '../../views/advice/violation-remedies.ts';
@@ -99,7 +98,7 @@ export function suggestShellExceptions(
   notes.push(...describe(ofPolicies));
   const steps = [...offers, ...ofPolicies].flatMap((offer) => offer.steps);
   notes.push(
-    ...formatParagraphs(adviseOnRecording(steps.filter(isForCluster), PLACE)),
+    ...adviseOnRecording(steps.filter(isForCluster), PLACE),
     ...describeUnseen(unseen, { isMonitoring }),
   );
   const exceptions = offers.flatMap(({ exception }) => exception ?? []);
@@ -222,8 +221,8 @@ function isForCluster({ options }: Advice): boolean {
 function adviseOnOffer(
   { policy, steps, container, scope, reason }: PlacedOffer,
   { offersAnyCommand }: { readonly offersAnyCommand: boolean },
-): Paragraph[] {
-  const advice: Paragraph[] = [];
+): Message[] {
+  const advice: Message[] = [];
   const textless = steps.filter(
     ({ entry }) => entry?.kind === 'unrecorded' || entry?.kind === 'recordedSince',
   );

@@ -10,9 +10,8 @@ import { scopeFor } from '../../evidence/narrow-scope.ts';
 import type { Advice } from '../../advice/adviser.ts';
 import { isIntendedDenial } from '../../advice/doubts.ts';
 import { listPrinted } from '../../advice/outlets.ts';
-import { indentLine, type Line } from '../../base/line.ts';
+import { indentLine, type Line, type Message } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
-import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { adviseOnNeed, listAllowCommands } from '../../views/advice/next-steps.ts';
 import { type InitFilling, MAX_INIT_MOUNTS } from '../../model/pod-volumes.ts';
@@ -35,7 +34,7 @@ export interface TaskContext {
   readonly offersShells: boolean;
 }
 
-type TaskAdvice = Paragraph & { readonly showsEvidence?: true };
+type TaskAdvice = Message & { readonly showsEvidence?: true };
 
 /**
  * Returns one warning for each workload that runs files which the policy does not allow. The warning lists those files,
@@ -105,7 +104,7 @@ export function findFirstCommand(finding: Denial, target: PreviewTarget): Comman
  * Returns a suggested command that allows an exec or starts recording its arguments, with a sentence that introduces
  * it. Returns undefined if there is no such command.
  */
-export function findAllowCommand(finding: Denial, target: PreviewTarget): Paragraph | undefined {
+export function findAllowCommand(finding: Denial, target: PreviewTarget): Message | undefined {
   const advice = findFirstAdvice(finding, target);
   return advice?.showsEvidence === true ? undefined : advice;
 }
@@ -129,11 +128,11 @@ function withLastingExceptions(policy: WorkloadPolicy): WorkloadPolicy {
  * Lists the files that a workload runs and its policy does not allow, each followed by what the user can do. If that
  * text is the same for several files, it is printed once below them.
  */
-function formatTasks(tasks: readonly { finding: Denial; advice: readonly Paragraph[] }[]): Line[] {
+function formatTasks(tasks: readonly { finding: Denial; advice: readonly Message[] }[]): Line[] {
   const groups = Map.groupBy(tasks, ({ advice }) => JSON.stringify(advice));
   return [...groups.values()].flatMap((equal) => [
     ...equal.map(({ finding }) => describeFinding(finding)),
-    ...formatParagraphs(equal[0]?.advice ?? []).map(indentLine),
+    ...(equal[0]?.advice ?? [].map(indentLine)),
   ]);
 }
 

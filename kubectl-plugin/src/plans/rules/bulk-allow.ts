@@ -27,7 +27,6 @@ import { type Note, printLine } from '../../base/terminal.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { type Change, CLUSTER_POLICIES, clusterPolicyOf, objectAt } from '../../cluster/objects.ts';
-import { formatParagraphs } from '../../output/paragraphs.ts';
 import { counted, shortList } from '../../output/named.ts';
 import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
 import { BULK_REASON, listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
@@ -117,10 +116,7 @@ export async function planBulkAllow(
   const served = grants.flatMap(({ steps, entries }) =>
     steps.filter(({ entry }) => entry !== undefined && entries.includes(entry)),
   );
-  notes.push(
-    ...formatParagraphs(adviseOnAllNamespaces(served, source)),
-    ...toWarnings(describeApplyLimit(changed)),
-  );
+  notes.push(...adviseOnAllNamespaces(served, source), ...toWarnings(describeApplyLimit(changed)));
   const entryCount = grants.reduce((sum, { entries }) => sum + entries.length, 0);
   const what = `${counted(entryCount, 'shell command')} in ${target.title}, by ${counted(grants.length, 'exception')}`;
   const write = async () =>
@@ -135,7 +131,7 @@ export async function planBulkAllow(
       { write, ...reporting('Successfully allowed', 'allow', what) },
       awaitClusterPolicy(target, change),
     ],
-    next: formatParagraphs(adviseOnLeftAlerts(grants)),
+    next: adviseOnLeftAlerts(grants),
     closingNotes,
   };
 }
@@ -211,7 +207,7 @@ function adviseOnCopying(grants: readonly BulkException[], reason: string): Line
   const commands = grants.map(({ policy, container, settings, scope }) =>
     settingsCommand(policy, container, settings, scope, reason),
   );
-  return formatParagraphs([{ text, commands }]);
+  return [{ text, commands }];
 }
 
 /** Lists the violations of a policy whose file a container may have written. */
@@ -258,10 +254,7 @@ function describeLeft(
     notes.push(
       `This command allows only shell commands, so it has left out ${counted(others, 'other violation')}.`,
     );
-  notes.push(
-    ...warnOfLeftCommands(grants, reason),
-    ...formatParagraphs(adviseOnRecording(steps, '--from-violations -A')),
-  );
+  notes.push(...warnOfLeftCommands(grants, reason), ...adviseOnRecording(steps, '--from-violations -A'));
   const lacksCommand = grants.some(({ left }) => left.some(({ settings }) => settings === undefined));
   if (others === 0 && !lacksCommand) return notes;
   const command = plugin`violations ${toNamespaceWords(namespace)}`;

@@ -39,7 +39,6 @@ import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
 import { escapeProse } from '../../base/line.ts';
-import { formatParagraphs } from '../../output/paragraphs.ts';
 import {
   adviseOnDirectories,
   adviseOnRecording,
@@ -299,7 +298,7 @@ function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationCho
   };
   return [
     ...list('The new rules allow these recorded shell commands:', allowed),
-    ...formatParagraphs(advice),
+    ...advice,
     ...list('These shell commands were not added to the policy, so protect mode denies them:', leftOut),
   ];
 }

@@ -20,9 +20,9 @@ import { ignoreApiError } from '@runtime-enforcer/kube/api-error';
 import { type Command, plugin } from '../../base/command.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeEnd } from '../../base/duration.ts';
-import { indentLine } from '../../base/line.ts';
+import { indentLine, type Message } from '../../base/line.ts';
 import { anyPolicyOf } from '../../cluster/objects.ts';
-import { formatParagraphs, joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
+import { joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { monitorCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
 import { fetchCheckedContainers, findCovered } from '../../model/exception-coverage.ts';
@@ -43,7 +43,7 @@ export async function findRemainingMonitor(
   after: ChangedPolicy,
   scope: ExceptionScope,
 ): Promise<Shortfall | undefined> {
-  const causes: Paragraph[] = [];
+  const causes: Message[] = [];
   const monitored = new Set<string>();
   const { subjects, areGuessed } = await listSubjects(client, source, scope);
   // `--ready-after` can keep a container in monitor mode by its image and by its workload at once, and prints one
@@ -66,7 +66,7 @@ export async function findRemainingMonitor(
     ? 'the selected containers'
     : [...monitored].map((name) => `container ${name}`).join(' and ');
   const problem = `the policy still only reports the violations of ${which}, and denies no program there:`;
-  return { problem, details: formatParagraphs(joinEqualParagraphs(causes)).map(indentLine) };
+  return { problem, details: joinEqualParagraphs(causes).map(indentLine) };
 }
 
 /**
@@ -92,12 +92,12 @@ async function listSubjects(
 }
 
 /** Describes everything that keeps one container in monitor mode, beginning with the cause that takes precedence. */
-function listCauses(source: RuleSource, after: ChangedPolicy, subject: RuleSubject): Paragraph[] {
+function listCauses(source: RuleSource, after: ChangedPolicy, subject: RuleSubject): Message[] {
   const { policy, exceptions } = after;
   const isOfCluster = source.holder.kind === 'ClusterWorkloadPolicy';
   const applied = exceptionsFor({ ...policy.spec, exceptions }, { ...subject, nowMs: clusterNowMs() });
   const ordered = isOfCluster ? inOrderOfClusterPolicy(applied) : applied;
-  const causes: Paragraph[] = [];
+  const causes: Message[] = [];
   for (const exception of ordered.toReversed()) {
     if (exception.mode === 'protect') return causes;
     if (exception.mode === 'monitor') causes.push(describeException(source, exception));
@@ -119,7 +119,7 @@ function listCauses(source: RuleSource, after: ChangedPolicy, subject: RuleSubje
   return causes;
 }
 
-function describeClusterMode({ object, holder, policy }: RuleSource, container: string): Paragraph[] {
+function describeClusterMode({ object, holder, policy }: RuleSource, container: string): Message[] {
   // The user may read only the copy, which does not show whether a mode comes from an exception of the cluster policy.
   if (object.metadata.namespace !== undefined) {
     const mode = rulesOf(policy.spec, container)?.mode ?? policy.spec.mode;
@@ -131,7 +131,7 @@ function describeClusterMode({ object, holder, policy }: RuleSource, container: 
   return [{ text: WHOLE_POLICY, commands: [command] }];
 }
 
-function describeException({ policy, handle }: RuleSource, exception: PolicyException): Paragraph {
+function describeException({ policy, handle }: RuleSource, exception: PolicyException): Message {
   const { until } = exception;
   const end = until === undefined ? '' : `, until ${describeEnd(until, clusterNowMs())}`;
   const text = `An exception keeps ${describeScope(exception)} in monitor mode${end}. To end that`;

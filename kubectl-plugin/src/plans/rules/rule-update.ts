@@ -41,7 +41,6 @@ import {
   toExceptions,
 } from '../../rules/policy-exceptions.ts';
 import { changeWarnings, editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
-import { formatParagraphs } from '../../output/paragraphs.ts';
 import { listCopyChanges, warnOfChanges } from '../denial-preview.ts';
 import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
 import { remedyCommand } from '../../views/advice/violation-remedies.ts';
@@ -200,7 +199,7 @@ export async function planRuleUpdate(
   const shellGrants = request.changes.filter(
     (each) => isGrant(each, update) && each.settings.allowedShellCommands !== undefined,
   );
-  const next = formatParagraphs(adviseOnLeftAlerts(shellGrants.map((each) => ({ ...each, policy }))));
+  const next = adviseOnLeftAlerts(shellGrants.map((each) => ({ ...each, policy })));
   return { notes, steps: [{ write, done, would }, wait], next, closingNotes, findShortfall };
 }
 

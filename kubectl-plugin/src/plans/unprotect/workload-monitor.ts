@@ -1,5 +1,6 @@
 // Builds the plan of `policy monitor --workload --for`, which switches a workload to monitor mode in one policy for a
 // limited time. The workload does not have to exist yet.
+import type { Message } from '../../base/line.ts';
 import { prose } from '../../base/prose.ts';
 import { RECORDING_COST } from '../../advice/adviser.ts';
 import { isTrial, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
@@ -25,7 +26,6 @@ import { CLUSTER_POLICIES, ignoreForbidden, objectAt, policyOrOutlineOf } from '
 import { describePolicy, findPolicy } from '../../cluster/policy-lookup.ts';
 import { policyName } from '../../cluster/resource-names.ts';
 import { containerNames } from '../../cluster/workloads.ts';
-import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { toTemporaryChange, workloadOperand } from '../../rules/policy-exceptions.ts';
 import { monitorCommand, recordingCommand } from '../../views/advice/release-steps.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
@@ -71,7 +71,7 @@ export async function planWorkloadMonitor(
   const isOpened = until !== undefined && plan.next !== undefined;
   if (!isOpened) return plan;
 
-  const next: Paragraph[] = [];
+  const next: Message[] = [];
   const { executables } = rulesOfWorkload(policy, workload, Date.parse(until) - 1);
   if (isReadable(policy) && managerOf(policy) !== undefined && !isEnabled(executables, 'violationArguments'))
     next.push({
@@ -84,7 +84,7 @@ export async function planWorkloadMonitor(
   });
   const notes = [...(plan.notes ?? []), ...(await describeReach(connection, policy, workload, request))];
   if (policy.unreadable !== undefined) notes.push({ warning: policy.unreadable.cause });
-  return { ...plan, notes, next: formatParagraphs(next) };
+  return { ...plan, notes, next: next };
 }
 
 /**

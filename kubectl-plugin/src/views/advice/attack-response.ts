@@ -1,5 +1,6 @@
 // Builds the advice on what to do if a violation is an attack. None of the suggested commands changes a policy or a
 // violation, or starts a program in the attacked container.
+import type { Message } from '../../base/line.ts';
 import { kubectl, plugin } from '../../base/command.ts';
 import { distinct } from '../../base/prose.ts';
 import type { Advice } from '../../advice/adviser.ts';
@@ -8,7 +9,6 @@ import { subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isFinished, labelsOf, type Pod } from '../../base/kube-types.ts';
-import type { Paragraph } from '../../output/paragraphs.ts';
 
 /** The pods of a namespace by name, or undefined if the user may not list them. */
 export type NamespacePods = ReadonlyMap<string, Pod> | undefined;
@@ -30,7 +30,7 @@ export function adviseOnAttack(
   step: Advice,
   records: readonly ViolationRecord[],
   pods: NamespacePods,
-): Paragraph[] {
+): Message[] {
   const { suspicion, policy } = step;
   const { namespace } = policy.metadata;
   const sign =
@@ -70,7 +70,7 @@ export function adviseOnAttack(
  * reads the file through `/proc/1/root`, so no program has to start in the attacked container. The result is empty if
  * the pod is unknown or has finished.
  */
-function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationRecord, pod?: Pod): Paragraph[] {
+function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationRecord, pod?: Pod): Message[] {
   const { podName, containerName, executablePath } = record;
   if (pod === undefined || isFinished(pod)) return [];
   const {

@@ -9,15 +9,8 @@ import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policie
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationEvidence } from '../../evidence/violation-evidence.ts';
-import { escapeLine, type Line } from '../../base/line.ts';
-import {
-  type Paragraph,
-  ATTACK_TITLE,
-  type Branch,
-  formatParagraphs,
-  joinEqualParagraphs,
-  NEED_TITLE,
-} from '../../output/paragraphs.ts';
+import { escapeLine, type Line, type Message } from '../../base/line.ts';
+import { ATTACK_TITLE, type Branch, joinEqualParagraphs, NEED_TITLE } from '../../output/paragraphs.ts';
 import { shortList } from '../../output/named.ts';
 import { groupsOf } from '../../base/groups.ts';
 import { adviseOnAttack, type NamespacePods } from './attack-response.ts';
@@ -48,7 +41,7 @@ export type StoredAdvice = Advice<ViolationRecord>;
 export function toBranches(
   { records }: ViolationEvidence,
   steps: readonly StoredAdvice[],
-  need: readonly Paragraph[],
+  need: readonly Message[],
   pods: NamespacePods,
 ): Branch[] {
   // Use the most suspicious violation and not the latest, so a later harmless shell command cannot hide an injection.
@@ -95,7 +88,7 @@ export function adviseOnNeed(
   steps: readonly Advice[],
   place: Outlet,
   commands: readonly Command[],
-): Paragraph[] {
+): Message[] {
   const causes = steps.flatMap(({ policy, cause }) =>
     cause === undefined ? [] : { text: `Cause in ${namePolicy(policy)}: ${cause}.` },
   );
@@ -111,7 +104,7 @@ export function adviseOnNeed(
  * Suggests allowing the whole directory into which a container has written libraries. The user then does not have to
  * allow each library separately.
  */
-export function adviseOnDirectories(steps: readonly Advice[], place: Outlet): Paragraph[] {
+export function adviseOnDirectories(steps: readonly Advice[], place: Outlet): Message[] {
   const advice = steps.flatMap((step) =>
     listPrinted(step.options, place)
       .filter(({ kind }) => kind === 'directory')
@@ -131,7 +124,7 @@ function namePolicy(policy: WorkloadPolicy): string {
 }
 
 /** Returns the commands that start recording arguments, for the violations whose arguments were not recorded. */
-export function adviseOnRecording(steps: readonly Advice[], place: Outlet): Paragraph[] {
+export function adviseOnRecording(steps: readonly Advice[], place: Outlet): Message[] {
   const recordings = steps.flatMap((step) => {
     const option = listPrinted(step.options, place).find(({ kind }) => kind === 'record');
     return option === undefined ? [] : { ...step, option, command: optionCommand(step, option) };
@@ -156,8 +149,8 @@ export function adviseOnViolations(
   steps: readonly StoredAdvice[],
   offered: readonly StoredAdvice[],
   place: Outlet,
-): Paragraph[] {
-  const advice: Paragraph[] = [];
+): Message[] {
+  const advice: Message[] = [];
   for (const [text, some] of Map.groupBy(steps, ({ hint }) => hint)) {
     if (text !== undefined) advice.push({ text: prose`${listPaths(some)}: ${text}` });
   }
@@ -212,7 +205,7 @@ export function adviseOnViolations(
  * Warns of shell commands that extend a usual one, as `gzip a; id` extends `gzip a`. That may be harmless or an
  * injection, so the advice has no ready command: users may paste all printed commands without reading them.
  */
-function adviseOnAdditions(steps: readonly StoredAdvice[]): Paragraph[] {
+function adviseOnAdditions(steps: readonly StoredAdvice[]): Message[] {
   const additions = steps.filter(({ options }) => options[0]?.kind === 'injection');
   const policy = additions[0]?.policy;
   if (policy === undefined) return [];
@@ -229,7 +222,7 @@ function adviseOnAdditions(steps: readonly StoredAdvice[]): Paragraph[] {
 export function remedyNotes(policy: WorkloadPolicy, policies: readonly WorkloadPolicy[]): readonly Line[] {
   const records = policy.status?.violations ?? [];
   const steps = adviseNow(policy, policies, records);
-  return formatParagraphs(adviseOnViolations(steps, steps, 'policy show')).map(escapeLine);
+  return adviseOnViolations(steps, steps, 'policy show').map(escapeLine);
 }
 
 function listPaths(steps: readonly Advice[]): Prose {

@@ -8,7 +8,6 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { Paragraph } from '../../output/paragraphs.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import type { Workload } from '../../model/workload.ts';
 import { restartOf } from '../workloads/restart.ts';
@@ -55,7 +54,7 @@ export function withoutRecording<Step extends Advice>(step: Step): Step {
  * monitor mode before they start recording, because the command of step 3 does not allow a shell command that was
  * recorded while it was denied.
  */
-export function adviseOnRelease({ policy, workload: released }: DeniedRelease): Paragraph[] {
+export function adviseOnRelease({ policy, workload: released }: DeniedRelease): Message[] {
   const workload = released.ref;
   const { namespace } = policy.metadata;
   const operand = workloadOperand(workload);
@@ -106,7 +105,7 @@ function adviseOnRestart(workload: Workload): Message {
  * violations have no shell command, so allowing the recorded commands does not resolve them, and their alerts would
  * keep firing.
  */
-export function adviseOnLeftAlerts(granted: readonly AllowedScope[]): Paragraph[] {
+export function adviseOnLeftAlerts(granted: readonly AllowedScope[]): Message[] {
   const commands: Command[] = [];
   for (const [policy, places] of Map.groupBy(granted, (place) => place.policy)) {
     const ids = [...new Set(places.flatMap(findLeftStarts).map(({ id }) => id))];

@@ -1,15 +1,15 @@
 // Suggests one exception for all namespaces, if several namespaces need the same shell commands.
+import type { Message } from '../../base/line.ts';
 import type { Advice } from '../../advice/adviser.ts';
 import { ALL_NAMESPACES_COST, findSharedEntries } from '../../advice/shared-entries.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
-import type { Paragraph } from '../../output/paragraphs.ts';
 import { settingsCommand } from './violation-remedies.ts';
 
 export function adviseOnAllNamespaces(
   steps: readonly Advice[],
   { metadata, spec }: ClusterWorkloadPolicy,
-): Paragraph[] {
+): Message[] {
   const own = steps.filter(({ policy }) => managerOf(policy) === metadata.name && !isTrial(policy));
   const commands = findSharedEntries(own, spec.exceptions).map(({ policy, container, settings, image }) => {
     const scope = { image, isEverywhere: true };

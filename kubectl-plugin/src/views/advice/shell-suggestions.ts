@@ -9,8 +9,8 @@ import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-se
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 import { groupsOf } from '../../base/groups.ts';
-import { indentLine, type Line, type Verbatim } from '../../base/line.ts';
-import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
+import { indentLine, type Line, type Message, type Verbatim } from '../../base/line.ts';
+import { joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { settingsCommand, remedyCommand } from './violation-remedies.ts';
 import type { ShellSuggestion, SuggestedEntry } from '../../advice/present-advice.ts';
@@ -42,7 +42,7 @@ const ALL_THE_SAME = 'To allow the shell command anyway, run the following comma
 export function describeSuggestions<Offer extends ShellSuggestion>(
   offers: readonly Offer[],
   place: Outlet,
-  adviseOn: (offer: Offer) => Paragraph[] = () => [],
+  adviseOn: (offer: Offer) => Message[] = () => [],
 ): Line[] {
   const keyOfEntry = (offer: Offer, entry: SuggestedEntry) => [
     entry.kind,
@@ -60,8 +60,8 @@ export function describeSuggestions<Offer extends ShellSuggestion>(
   const lines: Line[] = [];
   for (const [first, ...others] of groupsOf(offers, keyOf)) {
     const shown = [first, ...others];
-    const adviseOnAll = (adviceOf: (offer: Offer) => Paragraph[]) =>
-      formatParagraphs(joinEqualParagraphs(shown.flatMap(adviceOf))).map(indentLine);
+    const adviseOnAll = (adviceOf: (offer: Offer) => Message[]) =>
+      joinEqualParagraphs(shown.flatMap(adviceOf)).map(indentLine);
     const byCaller = Map.groupBy(first.entries, ({ starts }) => starts[0]?.caller ?? 'an unknown program');
     for (const [caller, own] of byCaller) {
       const paths = new Set(own.flatMap(({ starts }) => starts.map(({ executablePath }) => executablePath)));
@@ -142,11 +142,7 @@ function remarksOn(entry: SuggestedEntry): readonly string[] {
   }
 }
 
-function adviseOnEntry(
-  offer: ShellSuggestion,
-  entry: SuggestedEntry | undefined,
-  place: Outlet,
-): Paragraph[] {
+function adviseOnEntry(offer: ShellSuggestion, entry: SuggestedEntry | undefined, place: Outlet): Message[] {
   const steps = offer.steps.filter((step) => step.entry === entry);
   if (
     place === '--from-violations' &&
@@ -165,7 +161,7 @@ function adviseOnEntry(
   );
 }
 
-function adviseOnTexts(offer: ShellSuggestion, place: Outlet): Paragraph[] {
+function adviseOnTexts(offer: ShellSuggestion, place: Outlet): Message[] {
   const isPart = offer.entries.some(({ kind }) => kind === 'leftOut' || kind === 'unlistable');
   return adviseOnKind(
     offer,
@@ -184,7 +180,7 @@ function adviseOnKind(
   place: Outlet,
   kind: OptionKind,
   text: string,
-): Paragraph[] {
+): Message[] {
   const options = steps
     .flatMap((step) => listPrinted(step.options, place))
     .filter((option) => option.kind === kind);
@@ -204,7 +200,7 @@ function adviseOnKind(
  * Suggests turning off the recording of arguments, if the recording has no end time and the policy already denies a
  * shell.
  */
-export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellSuggestion): Paragraph[] {
+export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellSuggestion): Message[] {
   const denied = steps.find(({ entry }) => entry?.starts.some(({ action }) => action === 'protect'));
   const lasting = denied && rulesForRecord(policy.spec, denied.exec, Number.MAX_SAFE_INTEGER);
   if (!isEnabled(lasting?.executables, 'violationArguments')) return [];

@@ -1,13 +1,13 @@
 // The short advice that `violations` prints below its table if the full advice is too long for a terminal. It counts
 // the workloads instead of advising on each violation, but it names every workload with a listed violation that looks
 // like an injection or concerns a file that the container may have written.
+import type { Message } from '../../base/line.ts';
 import { type Command, plugin } from '../../base/command.ts';
 import type { Advice } from '../../advice/adviser.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { counted } from '../../output/named.ts';
-import type { Paragraph } from '../../output/paragraphs.ts';
 import { workloadOfViolation } from '../../model/workload-rows.ts';
 import { refOfRecord } from '../../model/namespace.ts';
 
@@ -24,8 +24,8 @@ const ATTACK_FACTS = [
 ] as const;
 
 /** Lists the workloads that may have been attacked. Each is named once, under the worst thing that it did. */
-export function describePossibleAttacks(findings: readonly Finding[]): Paragraph[] {
-  const paragraphs: Paragraph[] = [];
+export function describePossibleAttacks(findings: readonly Finding[]): Message[] {
+  const paragraphs: Message[] = [];
   let remaining = findings;
   for (const [kind, fact] of ATTACK_FACTS) {
     const own = remaining.filter(({ suspicion }) => suspicion?.kind === kind);
@@ -45,7 +45,7 @@ export function mayBeAttack({ suspicion }: Finding): boolean {
 }
 
 /** Says what happened in the workloads that show no sign of an attack. Each workload counts once. */
-export function describeOtherWorkloads(findings: readonly Finding[]): Paragraph[] {
+export function describeOtherWorkloads(findings: readonly Finding[]): Message[] {
   const attacked = findings.filter(mayBeAttack);
   const others = withoutWorkloadsOf(findings, attacked);
   const denied = others.filter(({ exec }) => outcomeOf(exec) === 'denied');
@@ -67,7 +67,7 @@ export function describeOtherWorkloads(findings: readonly Finding[]): Paragraph[
  * Suggests `policy allow --from-violations` for the shell commands recorded under a cluster policy. Other policies get
  * no such advice, because for them the same option may allow the whole shell.
  */
-export function adviseOnRecordedShells(findings: readonly Finding[]): Paragraph[] {
+export function adviseOnRecordedShells(findings: readonly Finding[]): Message[] {
   const recorded = withoutWorkloadsOf(findings, findings.filter(mayBeAttack)).filter(
     (each) => isApplicationShell(each) && each.exec.action === 'monitor' && each.exec.arguments !== undefined,
   );

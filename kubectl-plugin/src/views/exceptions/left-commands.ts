@@ -8,9 +8,8 @@ import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
-import { indentLine, type Line, toCommandLine } from '../../base/line.ts';
+import { indentLine, type Line, type Message, toCommandLine } from '../../base/line.ts';
 import type { Note } from '../../base/terminal.ts';
-import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { BULK_REASON } from '../../forecast/bulk-exceptions.ts';
 import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from '../advice/shell-suggestions.ts';
 import { settingsCommand } from '../advice/violation-remedies.ts';
@@ -111,7 +110,7 @@ function describeEntry(grant: BulkException, left: LeftEntry, reason: string): L
   if (token === undefined) return [...lines, toCommandLine(command)];
   const withPlaceholder = adviseOnToken(grant, left, reason) ?? { text: NO_PLACEHOLDER };
   const advice = [withPlaceholder, { text: AS_CONSTANT, commands: [command] }];
-  return [...lines, ...formatParagraphs(advice).map(indentLine)];
+  return [...lines, ...advice.map(indentLine)];
 }
 
 /**
@@ -122,7 +121,7 @@ export function adviseOnToken(
   grant: BulkException,
   { token }: LeftEntry,
   reason = BULK_REASON,
-): Paragraph | undefined {
+): Message | undefined {
   if (token?.alternative === undefined) return undefined;
   const costs = ['any value is then accepted in its place', ...token.alternative.caveats].join('; ');
   return {

@@ -13,7 +13,6 @@ import { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
 import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
-import { formatParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnRecording } from '../advice/next-steps.ts';
 import { adviseNow } from '../../advice/present-advice.ts';
 
@@ -60,7 +59,7 @@ export function describeAcknowledgementEffect(
 
 function describeTextRecording(policy: KubeObject, records: readonly ViolationRecord[]): Note[] {
   try {
-    return formatParagraphs(adviseOnRecording(adviseNow(policyOf(policy), [], records), 'policy ack'));
+    return adviseOnRecording(adviseNow(policyOf(policy), [], records), 'policy ack');
   } catch (error) {
     // The plugin cannot parse the policy, for example because a newer version wrote it. Print no note about recording
     // arguments, instead of failing, so that the violations can still be acknowledged.
