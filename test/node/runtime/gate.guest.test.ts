@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { after, before, it } from 'node:test';
 import {
   GATE_IN_GUEST,
@@ -86,5 +86,24 @@ it("with a read-only /opt, the pod's gate works and reports that it is not insta
   await untilRecorded(node, 'host-file', { state: 'failed', error: 'Read-only file system' });
   await untilRecorded(node, 'state', { role: 'pod', open: '' });
   await mustHoldOnlyProtectedPod(cri);
+  await gate.stop();
+});
+
+it("with noexec on /opt, the pod's gate reports a failure, writes its file only once, and recovers", async (test) => {
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'noexec', 'tmpfs', '/opt']);
+  test.after(() => spawnSync('umount', ['/opt']));
+  await leaveAgentFiles(node, 'third');
+  gate = node.startPodGate('third');
+  await untilRecorded(node, 'host-file', { state: 'failed', error: '/opt does not allow programs (noexec)' });
+  const written = await stat(HOST_FILE);
+
+  // A gate checks its file when it starts, and then once a minute.
+  await gate.stop();
+  await rm(`${RUN_DIRECTORY}/gate/host-file`);
+  gate = node.startPodGate('third');
+  await eventually('the gate has checked its file', () => node.read('host-file'));
+  execFileSync('mount', ['-o', 'remount,exec', '/opt']);
+  await untilRecorded(node, 'host-file', { state: 'installed', error: '' });
+  assert.equal((await stat(HOST_FILE)).ino, written.ino);
   await gate.stop();
 });

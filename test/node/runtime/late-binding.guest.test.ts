@@ -120,6 +120,19 @@ enforcedSuite('registration and late binding', (suite) => {
     });
   });
 
+  it('a restarted agent keeps its first connection while a container takes 90 s to stop', async () => {
+    await suite.enforcer.agent.signal('SIGKILL');
+    await whileStopping(90, async (isStopped) => {
+      const agent = await suite.enforcer.restart();
+      const count = (text: string): number =>
+        agent.log.filter(({ msg }) => String(msg).includes(text)).length;
+      assert.ok(count('did not finish Synchronize') > 0);
+      assert.equal(count('not connected to the container runtime'), 0);
+      await eventually('the container has stopped', () => isStopped() || undefined);
+    });
+    await startAndRemove('afterwards');
+  });
+
   it('binds a container that starts without an event, as a restored checkpoint does', async () => {
     await suite.enforcer.apply({
       name: 'restored',
