@@ -1,6 +1,6 @@
 // This file gives commands their input and output. Results go to stdout; notes, warnings and prompts go to stderr.
 import { isatty } from 'node:tty';
-import colors from 'picocolors';
+import { styleText } from 'node:util';
 import { type Line, type Message, Printer, toPlainText } from './line.ts';
 import { type Prose, prose } from './prose.ts';
 import { Screen, type Widths } from './screen.ts';
@@ -14,10 +14,13 @@ export interface Warning extends Pick<Message, 'commands' | 'onPage'> {
 /** A message for standard error. */
 export type Note = Line | Warning;
 
+type Style = 'red' | 'green' | 'yellow' | 'bold' | 'dim';
+type Colors = Readonly<Record<Style, (text: string) => string>>;
+
 /** The standard streams of a command. */
 export interface Terminal {
   /** Functions that colour text for stdout. They do nothing if stdout is not a terminal, or NO_COLOR is not empty. */
-  readonly colors: ReturnType<typeof colors.createColors>;
+  readonly colors: Colors;
   /** Whether the user can answer a prompt. */
   readonly interactive: boolean;
   readonly printer: Printer;
@@ -48,6 +51,18 @@ export interface Terminal {
   readonly ask: (question: string) => Promise<string | undefined>;
 }
 
+export function createColors(isEnabled: boolean): Colors {
+  const paint = (style: Style) => (text: string) =>
+    isEnabled ? styleText(style, text, { validateStream: false }) : text;
+  return {
+    red: paint('red'),
+    green: paint('green'),
+    yellow: paint('yellow'),
+    bold: paint('bold'),
+    dim: paint('dim'),
+  };
+}
+
 export function createTerminal(): Terminal {
   const output = process.stdout;
   const { NO_COLOR = '', TERM } = process.env;
@@ -55,7 +70,7 @@ export function createTerminal(): Terminal {
   const printer = new Printer();
   const screen = createScreen({ stdout: columnsOf(output), stderr: columnsOf(process.stderr) }, printer);
   return {
-    colors: colors.createColors(isatty(output.fd) && NO_COLOR === '' && TERM !== 'dumb'),
+    colors: createColors(isatty(output.fd) && NO_COLOR === '' && TERM !== 'dumb'),
     interactive,
     printer,
     screen,

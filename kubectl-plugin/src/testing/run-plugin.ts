@@ -1,11 +1,10 @@
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import colors from 'picocolors';
 import { Printer } from '../base/line.ts';
 import { reportError } from '../base/error-text.ts';
 import type { ExitCode } from '../base/exit-code.ts';
 import type { Widths } from '../base/screen.ts';
-import { createScreen, formatLine, withoutRepeatedWarnings } from '../base/terminal.ts';
+import { createColors, createScreen, formatLine, withoutRepeatedWarnings } from '../base/terminal.ts';
 import { runProgram } from '../cli/program.ts';
 import { ROOT } from '../cli/root-command.ts';
 import { clusterNow } from '../base/cluster-clock.ts';
@@ -41,7 +40,7 @@ export async function runPlugin(words: readonly string[], surroundings: Surround
   const { terminal, noteOfServer } = withoutRepeatedWarnings({
     printer,
     screen,
-    colors: colors.createColors(false),
+    colors: createColors(false),
     interactive: answer !== undefined,
     write: (text) => void (stdout += text),
     note: (line) => void (stderr += formatLine(line, { printer, screen }, 'stderr')),

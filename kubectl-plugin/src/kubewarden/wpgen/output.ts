@@ -1,13 +1,12 @@
 import { isatty } from 'node:tty';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import colors from 'picocolors';
-import type { Terminal } from '../../base/terminal.ts';
+import { createColors, type Terminal } from '../../base/terminal.ts';
 
 /** Returns the functions that colour messages on standard error. `when` is the value of `--color`. */
 export function createPainter(when: string): Terminal['colors'] {
   const { NO_COLOR = '', CLICOLOR_FORCE } = process.env;
   const isWanted = NO_COLOR === '' && (CLICOLOR_FORCE === '1' || isatty(process.stderr.fd));
-  return colors.createColors(when === 'auto' ? isWanted : when === 'always');
+  return createColors(when === 'auto' ? isWanted : when === 'always');
 }
 
 export function warn({ note, colors }: Terminal, message: string): void {

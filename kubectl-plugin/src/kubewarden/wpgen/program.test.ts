@@ -1,5 +1,4 @@
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import colors from 'picocolors';
 import { expect, it } from 'vitest';
 import { Printer, toPlainText } from '../../base/line.ts';
 import {
@@ -12,6 +11,7 @@ import {
   writeManifests,
 } from '../../testing/image-example.ts';
 import { runWpgen } from './program.ts';
+import { createColors } from '../../base/terminal.ts';
 
 const FILES = { a: PROGRAM, b: '#!/a', 'c.so': PROGRAM, d: Buffer.from('data'), link: { symlink: 'a' } };
 
@@ -19,7 +19,7 @@ async function wpgen(line: string) {
   const output = { stdout: '', stderr: '' };
   const args = `--color never ${line} --platform amd64 --image-src file --image-archive ${await writeImage([FILES])}`;
   const code = await runWpgen(args.split(' '), {
-    colors,
+    colors: createColors(false),
     printer: new Printer(),
     interactive: false,
     write: (text) => void (output.stdout += text),

@@ -8,7 +8,7 @@ import { isProse, type Prose } from '../../base/prose.ts';
 import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import { type Line, Printer, toVerbatimLines } from '../../base/line.ts';
 import { reportError } from '../../base/error-text.ts';
-import type { Terminal } from '../../base/terminal.ts';
+import { createColors, type Terminal } from '../../base/terminal.ts';
 import { type Connection, withNewReader } from '../../cluster/connection.ts';
 import { withGitWarnings } from '../../cluster/git-managers.ts';
 import { CLUSTER_POLICIES, clusterPolicyOrOutlineOf, findObject, POLICIES } from '../../cluster/objects.ts';
@@ -55,7 +55,6 @@ import type { LocalServerOptions } from './local-server.ts';
 import { reviewPermission } from './permissions.ts';
 import { describeFindings } from './proposal-view.ts';
 
-import colors from 'picocolors';
 import { clusterNow } from '../../base/cluster-clock.ts';
 import { listPolicies } from '../../model/protection-facts.ts';
 
@@ -93,7 +92,7 @@ export async function runAction(
     return onPage === '' ? [] : printer.toPlainText(onPage ?? line).split('\n');
   }
   const terminal: Terminal = {
-    colors: colors.createColors(false),
+    colors: createColors(false),
     interactive: false,
     printer,
     write: (text) => void output.push(...toVerbatimLines(text).flatMap(toPageLines)),
