@@ -12,7 +12,7 @@ import { type CollectorExport, openCollectorExport } from '@runtime-enforcer/tel
 import { observeExportSettings } from '@runtime-enforcer/telemetry/export-metric';
 import { createHealthEndpoint } from '@runtime-enforcer/telemetry/health-endpoint';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { createMetricsEndpoint } from '@runtime-enforcer/telemetry/metrics-endpoint';
+import { createMetricsEndpoint } from '@runtime-enforcer/telemetry/http-endpoint';
 import { createAdmissionServer } from './admission/admission-server.ts';
 import { type Controller, createController } from './controller.ts';
 import { createMetricsAccess } from './metrics-access.ts';

@@ -1,6 +1,5 @@
 // Writes gen/abi.ts from bpf/abi.h. abi-header.test.ts checks that the result is current.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 
 import { parseAbiHeader, type AbiEnum, type AbiHeader, type AbiStruct } from './abi-header.ts';
 
@@ -38,5 +37,4 @@ function renderStruct({ name, size, fields }: AbiStruct): string {
   ].join('\n');
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url))
-  writeFileSync(COPY, renderAbi(parseAbiHeader(readFileSync(HEADER, 'utf8'))));
+if (import.meta.main) writeFileSync(COPY, renderAbi(parseAbiHeader(readFileSync(HEADER, 'utf8'))));

@@ -1,7 +1,7 @@
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { createMetricsEndpoint } from '@runtime-enforcer/telemetry/metrics-endpoint';
+import { createMetricsEndpoint } from '@runtime-enforcer/telemetry/http-endpoint';
 import type { BoundedOutput } from '../base/bounded-output.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
 import type { AgentStatus } from './agent-status.ts';

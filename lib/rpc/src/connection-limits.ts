@@ -67,13 +67,11 @@ export function createHandshakeAdmission<C>(limits: HandshakeLimits): HandshakeA
       const pendingHere = pendingOf.get(address) ?? 0;
       if (!bucketOf(address, nowMs).take(nowMs) || pendingHere >= limits.pendingPerAddress)
         return { admitted: false };
-      const oldest = addressOf.size >= limits.pending ? addressOf.keys().next() : undefined;
-      if (oldest !== undefined && oldest.done !== true) end(oldest.value);
+      const [evicted] = addressOf.size >= limits.pending ? addressOf.keys() : [];
+      if (evicted !== undefined) end(evicted);
       addressOf.set(connection, address);
       pendingOf.set(address, (pendingOf.get(address) ?? 0) + 1);
-      return oldest === undefined || oldest.done === true
-        ? { admitted: true }
-        : { admitted: true, evicted: oldest.value };
+      return evicted === undefined ? { admitted: true } : { admitted: true, evicted };
     },
     end,
     get pending() {

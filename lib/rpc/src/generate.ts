@@ -1,5 +1,4 @@
 import { readFileSync, writeFileSync } from 'node:fs';
-import { pathToFileURL } from 'node:url';
 import protobuf from 'protobufjs';
 
 const SOURCES = ['agent.proto', 'health.proto'].map(
@@ -47,7 +46,7 @@ function typeOf({ type, resolvedType }: protobuf.FieldBase): string {
   return LONG_TYPES.includes(type) ? 'number | bigint' : (TYPES[type] ?? 'number');
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
+if (import.meta.main) {
   for (const [name, text] of generatedFiles()) {
     const file = new URL(name, import.meta.url);
     if (!process.argv.includes('--check')) {

@@ -14,6 +14,7 @@ import type { KeyPair } from '@runtime-enforcer/certs/key-pair';
 import { clientIdentity, type ClientIdentity, type ClientNames } from './client-identity.ts';
 import { createHandshakeAdmission, HANDSHAKE_LIMITS, type HandshakeLimits } from './connection-limits.ts';
 import { createRefusalLog, type RpcLog } from './refusal-log.ts';
+import { once } from 'node:events';
 
 const HANDSHAKE_MS = 5_000;
 /** The number of connections that the kernel queues until the listener accepts them. */
@@ -182,17 +183,12 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
         replacePair(pair, current);
         current = pair;
       });
-      await new Promise<void>((resolve, reject) => {
-        tcp.once('error', (error) => {
-          stopFollowing();
-          reject(error);
-        });
-        tcp.listen({ port: options.port, host: options.host, backlog: BACKLOG }, () => {
-          tcp.removeAllListeners('error');
-          tcp.on('error', (error) => options.log.error({ error: error.message }, 'gRPC port failed'));
-          resolve();
-        });
+      tcp.listen({ port: options.port, host: options.host, backlog: BACKLOG });
+      await once(tcp, 'listening').catch((error: unknown) => {
+        stopFollowing();
+        throw error;
       });
+      tcp.on('error', (error) => options.log.error({ error: error.message }, 'gRPC port failed'));
       return (tcp.address() as AddressInfo).port;
     },
     async stop() {

@@ -1,9 +1,8 @@
-import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { createLogExport, type LogExport } from './log-export.ts';
 import type { Logger } from './logger.ts';
 import type { InvalidOtlpOptions, OtlpOptions } from './otlp-options.ts';
-import { createTlsFromFiles, type TlsSource, type TlsFiles } from './tls-source.ts';
+import { createTlsFromFiles, type TlsSource } from './tls-source.ts';
 
 export interface CollectorExport {
   /**
@@ -60,10 +59,7 @@ async function openTlsFiles(
   log: Logger,
 ): Promise<TlsSource | undefined> {
   if (caFile === undefined && clientCertificateFile === undefined) return undefined;
-  const files: Writable<TlsFiles> = {};
-  if (caFile !== undefined) files.authorities = caFile;
-  if (clientCertificateFile !== undefined) files.certificate = clientCertificateFile;
-  if (clientKeyFile !== undefined) files.key = clientKeyFile;
+  const files = { authorities: caFile, certificate: clientCertificateFile, key: clientKeyFile };
   return await createTlsFromFiles(files, (err) =>
     log.error(
       { err },

@@ -51,11 +51,8 @@ export function createHealthEndpoint(address: EndpointAddress, checks: HealthChe
   return {
     start: () => listen(server, address),
     async stop() {
-      if (!server.listening) return;
-      const closed = Promise.withResolvers<undefined>();
-      server.close(() => closed.resolve(undefined));
       for (const socket of sockets) socket.destroy();
-      await closed.promise;
+      await server[Symbol.asyncDispose]();
     },
   };
 }

@@ -10,8 +10,7 @@ import { type CertifiedKey, createAuthority, issueCertificate } from '@runtime-e
 import { createCertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { afterEach, describe, expect, it } from 'vitest';
 import { createHealthEndpoint } from './health-endpoint.ts';
-import { createHttpEndpoint } from './http-endpoint.ts';
-import { createMetricsEndpoint } from './metrics-endpoint.ts';
+import { createMetricsEndpoint } from './http-endpoint.ts';
 
 const ADDRESS = { host: '127.0.0.1', port: 0 };
 const METRICS = { text: () => Promise.resolve('up 1\n'), contentType: 'text/plain; version=0.0.4' };
@@ -181,11 +180,10 @@ describe('with certificates', () => {
     });
     await store.start();
     stops.push(() => store.stop());
-    const endpoint = createHttpEndpoint({
+    const endpoint = createMetricsEndpoint({
       address: { host: 'localhost', port: 0 },
       certificates: store,
-      nothing: 'nothing',
-      answer: () => ({ status: 200, text: 'x' }),
+      metrics: { contentType: 'text/plain', text: () => Promise.resolve('x') },
     });
     const port = await endpoint.start();
     stops.push(() => endpoint.stop());

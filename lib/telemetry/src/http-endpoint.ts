@@ -1,4 +1,4 @@
-// A small HTTP server for text, with optional TLS and authorization.
+// The HTTP server for `/metrics`, with optional TLS and authorization.
 
 import {
   createServer as createHttpServer,
@@ -7,8 +7,9 @@ import {
   type ServerResponse,
 } from 'node:http';
 import { createServer as createHttpsServer, type Server as HttpsServer } from 'node:https';
-import type { Server as NetServer } from 'node:net';
+import type { AddressInfo, Server as NetServer } from 'node:net';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
+import { once } from 'node:events';
 
 const MAX_CONNECTIONS = 32;
 export const REQUEST_TIMEOUT_MS = 10_000;
@@ -44,9 +45,10 @@ export interface HttpEndpoint {
   stop(): Promise<void>;
 }
 
-/** Says where an endpoint listens, and who may use it. */
 export interface EndpointOptions {
   readonly address: EndpointAddress;
+  /** A source of metrics in Prometheus' text format, such as a registry of the Prometheus client library. */
+  readonly metrics: { text(): Promise<string>; readonly contentType: string };
   /**
    * Checks the `Authorization` header. If the check throws, the client gets 500. Without it, every client has access.
    */
@@ -57,20 +59,12 @@ export interface EndpointOptions {
 }
 
 /**
- * Creates a server that answers GET and HEAD requests from a small number of clients. If `certificates` is given, the
- * server uses TLS and switches to a renewed certificate without a restart. If the new certificate is invalid, the
- * previous one stays in use.
- *
- * @param options.answer returns the response for a path. Undefined leads to the status 404, and an error to 500.
- * @param options.nothing the body of the 404 response
+ * Creates the server for `/metrics`, which answers GET and HEAD requests from a small number of clients. If
+ * `certificates` is given, the server uses TLS and switches to a renewed certificate without a restart. If the new
+ * certificate is invalid, the previous one stays in use.
  */
-export function createHttpEndpoint(
-  options: EndpointOptions & {
-    answer: (path: string) => Promise<TextAnswer | undefined> | TextAnswer | undefined;
-    nothing: string;
-  },
-): HttpEndpoint {
-  const { address, answer, nothing, authorize, certificates, onRefused } = options;
+export function createMetricsEndpoint(options: EndpointOptions): HttpEndpoint {
+  const { address, metrics, authorize, certificates, onRefused } = options;
   let server: Server | HttpsServer | undefined;
   let endChanges: (() => void) | undefined;
 
@@ -79,8 +73,9 @@ export function createHttpEndpoint(
       const access = (await authorize?.(headers.authorization)) ?? 'granted';
       if (access !== 'granted') return REFUSED[access];
       const isRead = method === 'GET' || method === 'HEAD';
-      const found = isRead ? await answer(url?.split('?', 1)[0] ?? '') : undefined;
-      return found ?? { status: 404, text: nothing };
+      if (!isRead || url?.split('?', 1)[0] !== '/metrics')
+        return { status: 404, text: 'not found; use /metrics\n' };
+      return { status: 200, contentType: metrics.contentType, text: await metrics.text() };
     } catch {
       return INTERNAL_ERROR;
     }
@@ -131,11 +126,7 @@ export function createHttpEndpoint(
 /** Makes a server listen with a limit on its connections, and returns the port. Rejects if it cannot be bound. */
 export async function listen(server: NetServer, address: EndpointAddress): Promise<number> {
   server.maxConnections = MAX_CONNECTIONS;
-  const listening = Promise.withResolvers<undefined>();
-  server.once('error', listening.reject);
-  server.listen(address.port, address.host, () => listening.resolve(undefined));
-  await listening.promise;
+  await once(server.listen(address.port, address.host), 'listening');
   server.on('error', () => undefined);
-  const bound = server.address();
-  return typeof bound === 'object' && bound !== null ? bound.port : address.port;
+  return (server.address() as AddressInfo).port;
 }

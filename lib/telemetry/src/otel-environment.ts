@@ -1,5 +1,3 @@
-import type { Writable } from '@runtime-enforcer/api/base/writable';
-
 /** The upper limit for every numeric setting. It is the longest delay that a Node.js timer supports. */
 const MAX_NUMBER = 2 ** 31 - 1;
 
@@ -13,19 +11,19 @@ type Pair = readonly [key: string, value: string];
 /** The export settings that come only from OpenTelemetry's standard environment variables, and have no flag. */
 export interface OtelSettings {
   /** The headers to send to the collector, keyed by their names in lower case. Treat the values as secrets. */
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly compression?: 'gzip' | 'none';
-  readonly timeoutMs?: number;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly compression?: 'gzip' | 'none' | undefined;
+  readonly timeoutMs?: number | undefined;
   /** Resource attributes that override those which the program sets itself. */
-  readonly resource?: Readonly<Record<string, string>>;
-  readonly maxWaiting?: number;
-  readonly maxBatch?: number;
-  readonly gatherMs?: number;
+  readonly resource?: Readonly<Record<string, string>> | undefined;
+  readonly maxWaiting?: number | undefined;
+  readonly maxBatch?: number | undefined;
+  readonly gatherMs?: number | undefined;
   /**
    * A description of each invalid setting, which does not quote the value. The OpenTelemetry specification says that
    * such settings are logged and ignored.
    */
-  readonly ignored?: readonly string[];
+  readonly ignored?: readonly string[] | undefined;
 }
 
 /**
@@ -68,20 +66,17 @@ export function readOtelSettings(environment: Environment): OtelSettings {
   const compression = readKeyword(environment, compressionVariable);
   if (!['', 'none', 'gzip'].includes(compression))
     ignored.push(`${compressionVariable}: expected gzip or none`);
-  const timeoutMs = number(exporterVariable(environment, 'TIMEOUT'));
-  const maxWaiting = number('OTEL_BLRP_MAX_QUEUE_SIZE');
-  const maxBatch = number('OTEL_BLRP_MAX_EXPORT_BATCH_SIZE');
-  const gatherMs = number('OTEL_BLRP_SCHEDULE_DELAY');
-  const settings: Writable<OtelSettings> = {};
-  if (headers.length > 0) settings.headers = Object.fromEntries(headers);
-  if (resource.length > 0) settings.resource = Object.fromEntries(resource);
-  if (compression === 'gzip') settings.compression = compression;
-  if (timeoutMs !== undefined) settings.timeoutMs = timeoutMs;
-  if (maxWaiting !== undefined) settings.maxWaiting = maxWaiting;
-  if (maxBatch !== undefined) settings.maxBatch = maxBatch;
-  if (gatherMs !== undefined) settings.gatherMs = gatherMs;
-  if (ignored.length > 0) settings.ignored = ignored;
-  return settings;
+  return {
+    headers: headers.length > 0 ? Object.fromEntries(headers) : undefined,
+    resource: resource.length > 0 ? Object.fromEntries(resource) : undefined,
+    compression: compression === 'gzip' ? compression : undefined,
+    timeoutMs: number(exporterVariable(environment, 'TIMEOUT')),
+    maxWaiting: number('OTEL_BLRP_MAX_QUEUE_SIZE'),
+    maxBatch: number('OTEL_BLRP_MAX_EXPORT_BATCH_SIZE'),
+    gatherMs: number('OTEL_BLRP_SCHEDULE_DELAY'),
+    // This comes last, because `number` adds to the list.
+    ignored: ignored.length > 0 ? ignored : undefined,
+  };
 }
 
 function parsePair(entry: string): Pair | undefined {

@@ -1,7 +1,6 @@
 // Sends one batch of log records to a collector, over gRPC or HTTP, and classifies the outcome.
 
 import type { SecureContextOptions } from 'node:tls';
-import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { ProtobufLogsSerializer } from '@opentelemetry/otlp-transformer';
 import type { ReadableLogRecord } from '@opentelemetry/sdk-logs';
 import { createGrpcTransport } from './otlp-grpc.ts';
@@ -128,17 +127,9 @@ function parseResponse(body: Uint8Array): ExportOutcome {
 }
 
 function contextOptions({ authorities, certificate, key }: TlsMaterial): SecureContextOptions {
-  const options: Writable<SecureContextOptions> = {
-    minVersion: MIN_VERSION,
-  };
-  if (authorities !== undefined) {
-    options.ca = authorities;
-    // Allow the configured authority to be an intermediate one instead of a root.
-    options.allowPartialTrustChain = true;
-  }
-  if (certificate !== undefined) options.cert = certificate;
-  if (key !== undefined) options.key = key;
-  return options;
+  // Allow the configured authority to be an intermediate one instead of a root.
+  const trust = authorities === undefined ? {} : { ca: authorities, allowPartialTrustChain: true };
+  return { minVersion: MIN_VERSION, ...trust, cert: certificate, key };
 }
 
 function grpcAddress(endpoint: string): { readonly address: string; readonly isSecure: boolean } {
@@ -154,8 +145,8 @@ function grpcAddress(endpoint: string): { readonly address: string; readonly isS
 }
 
 function httpUrl(endpoint: string): URL {
-  const url = URL.canParse(endpoint) ? new URL(endpoint) : undefined;
-  if (url === undefined || (url.protocol !== 'http:' && url.protocol !== 'https:')) {
+  const url = URL.parse(endpoint);
+  if (url?.protocol !== 'http:' && url?.protocol !== 'https:') {
     throw new Error(
       `the OTLP endpoint ${JSON.stringify(endpoint)} is invalid for http/protobuf: expected a URL such as ` +
         'https://collector:4318',

@@ -25,17 +25,17 @@ export interface OtlpOptions extends OtelSettings {
   /** Set if TLS is used because the endpoint was given as `HOST:443`, without a scheme. */
   readonly isTlsByPort?: true;
   /** The URL of the HTTP proxy. It may contain a password. */
-  readonly proxy?: string;
+  readonly proxy?: string | undefined;
   /**
    * Whether log records are sent again if the collector has not confirmed them. With `at-least-once`, the default, they
    * are.
    */
   readonly delivery?: Delivery;
   readonly protocol: OtlpProtocol;
-  readonly caFile?: string;
+  readonly caFile?: string | undefined;
   /** The path of the client certificate. It is set if and only if `clientKeyFile` is set. */
-  readonly clientCertificateFile?: string;
-  readonly clientKeyFile?: string;
+  readonly clientCertificateFile?: string | undefined;
+  readonly clientKeyFile?: string | undefined;
 }
 
 /** Maps each flag to the end of its variable's name. For example, `--otlp-endpoint` has OTEL_EXPORTER_OTLP_ENDPOINT. */
@@ -89,10 +89,12 @@ export function readOtlpOptions(
       problem: `--otlp-protocol ${JSON.stringify(asked)} is not known; expected ${OTLP_PROTOCOLS.join(' or ')}`,
     };
   }
-  const caFile = read('otlp-ca-cert');
-  const clientCertificateFile = read('otlp-client-cert');
-  const clientKeyFile = read('otlp-client-key');
-  if ((clientCertificateFile === undefined) !== (clientKeyFile === undefined)) {
+  const files = {
+    caFile: read('otlp-ca-cert'),
+    clientCertificateFile: read('otlp-client-cert'),
+    clientKeyFile: read('otlp-client-key'),
+  };
+  if ((files.clientCertificateFile === undefined) !== (files.clientKeyFile === undefined)) {
     return { problem: '--otlp-client-cert and --otlp-client-key must be set together' };
   }
   const delivery = readKeyword(environment, DELIVERY_VARIABLE);
@@ -108,15 +110,17 @@ export function readOtlpOptions(
       problem: 'the proxy for the collector is invalid: expected an http URL in HTTPS_PROXY or HTTP_PROXY',
     };
 
-  const options: Writable<OtlpOptions> = { ...readOtelSettings(environment), endpoint, protocol };
+  const options: Writable<OtlpOptions> = {
+    ...readOtelSettings(environment),
+    ...files,
+    endpoint,
+    protocol,
+    proxy,
+  };
   if (isTlsByPort) options.isTlsByPort = true;
-  if (proxy !== undefined) options.proxy = proxy;
   if (protocol === 'http/protobuf' && !isFromFlag)
     Object.assign(options, resolveUrlVariable(endpoint, environment));
   if (delivery !== '') options.delivery = delivery;
-  if (caFile !== undefined) options.caFile = caFile;
-  if (clientCertificateFile !== undefined) options.clientCertificateFile = clientCertificateFile;
-  if (clientKeyFile !== undefined) options.clientKeyFile = clientKeyFile;
   return options;
 }
 

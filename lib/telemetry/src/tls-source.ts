@@ -30,9 +30,9 @@ export interface TlsSource {
 
 /** The paths of the PEM files that hold the trusted authorities, the client certificate and its key. */
 export interface TlsFiles {
-  readonly authorities?: string;
-  readonly certificate?: string;
-  readonly key?: string;
+  readonly authorities?: string | undefined;
+  readonly certificate?: string | undefined;
+  readonly key?: string | undefined;
 }
 
 /**

@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { sourceFiles } from './source-files.ts';
 
@@ -120,7 +119,7 @@ function compare(layers: Layers, from: string, to: string): string | undefined {
   return from === to || levelOf(to) < levelOf(from) ? undefined : `${to} is not below ${from}`;
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
+if (import.meta.main) {
   const files = await sourceFiles('**/*.{ts,tsx,mjs}');
   const found = files.flatMap((file) => findWrongImports(file, readFileSync(join(REPOSITORY, file), 'utf8')));
   for (const line of found) console.error(line);

@@ -2,7 +2,6 @@
 // also ordinary words, so the patterns match only the phrases in which a word can hardly have another meaning.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { sourceFiles } from './source-files.ts';
 
@@ -48,7 +47,7 @@ export function findRetiredTerms(page: string): string[] {
   return found;
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
+if (import.meta.main) {
   for (const page of await sourceFiles(PAGES_FOR_USERS)) {
     for (const term of findRetiredTerms(readFileSync(join(REPOSITORY, page), 'utf8'))) {
       console.error(`${page}:${term}`);
