@@ -171,15 +171,16 @@ function findDenials(outlook: Outlook, workload: Workload, known: KnownExec): De
     for (const atMs of after.hasEnds ? [nowMs, AFTER_ALL_ENDS] : [nowMs]) {
       for (const { policy, rules } of after.select(known, labelsAfter, atMs)) {
         if (change.rollout === undefined && change.after?.includes(policy) !== true) continue;
-        const violation = findViolation(known, policy, rules);
-        if (violation === undefined) continue;
+        const found = findViolation(known, policy, rules);
+        if (found === undefined) continue;
         const earlier = before.select(known, labels, atMs);
-        if (isRuledOut(known, policy, earlier)) continue;
+        const violation = checkInferred(known, found, policy, earlier);
+        if (violation === undefined) continue;
         let begins: Denial['begins'] = atMs === nowMs ? 'now' : 'later';
         if (rules.mode !== 'protect') begins = 'never';
         else if (earlier.some((each) => deniesAlready(each, known, policy, violation))) begins = 'earlier';
-        const found = byPolicy.get(policy);
-        if (found && BEGINNINGS.indexOf(found.begins) <= BEGINNINGS.indexOf(begins)) continue;
+        const other = byPolicy.get(policy);
+        if (other && BEGINNINGS.indexOf(other.begins) <= BEGINNINGS.indexOf(begins)) continue;
         const role = findRole(outlook.namespace, workload, known);
         byPolicy.set(policy, { ...known, ...violation, workload, policy, begins, role });
       }
@@ -218,20 +219,33 @@ function findViolation(
   return { reason, certainty: mayBeListed ? 'unrecorded' : 'certain' };
 }
 
-/** Whether the policies before the change show that an exec which was only inferred does not occur in this form. */
-function isRuledOut(known: KnownExec, policy: WorkloadPolicy, earlier: readonly AppliedPolicy[]): boolean {
+/**
+ * Checks the violation of an exec that was only inferred against the policies before the change. Returns undefined if
+ * they show that the exec does not occur in this form.
+ */
+function checkInferred(
+  known: KnownExec,
+  violation: Violation,
+  policy: WorkloadPolicy,
+  earlier: readonly AppliedPolicy[],
+): Violation | undefined {
   const { source, exec } = known;
   const forbids = (each: AppliedPolicy) => findViolation(known, each.policy, each.rules) !== undefined;
-  const stored = earlier.find((each) => each.policy.metadata.name === policy.metadata.name);
-  // A guessed entrypoint counts only if the change takes its permission away. If the rules did not allow that path
-  // before, the container really starts with another file, or has a violation that shows the entrypoint.
-  if (source === 'entrypoint') return stored === undefined || forbids(stored);
+  if (source === 'entrypoint') {
+    const stored = earlier.find((each) => each.policy.metadata.name === policy.metadata.name);
+    if (stored !== undefined && !forbids(stored)) return violation;
+    // The path may be a symbolic link, of which an allow-list has only the target. So unless the change takes its
+    // permission away, the guess is worth a warning only if the list `denied` matches it.
+    return violation.reason === 'Denied' ? { ...violation, certainty: 'unrecorded' } : undefined;
+  }
   // A multi-call program such as busybox may have run as a harmless tool and not as a shell. If it last ran under
   // rules that forbid that shell, a shell would have caused a violation.
   if (source !== 'learning' || exec.arguments !== undefined || !isMultiCall(exec.executablePath))
-    return false;
+    return violation;
   const lastSeenMs = Date.parse(exec.lastSeen ?? '');
-  return earlier.some((each) => forbids(each) && lastSeenMs > rulesSinceOf(each.policy));
+  return earlier.some((each) => forbids(each) && lastSeenMs > rulesSinceOf(each.policy))
+    ? undefined
+    : violation;
 }
 
 /** Whether `earlier` denies the exec, and is either the previous version of `policy` or the policy that reported it. */

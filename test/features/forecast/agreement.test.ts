@@ -63,7 +63,7 @@ function listKnown(cluster: MemoryCluster, execs: readonly DrawnExec[]): DrawnEx
   const stored = JSON.stringify([
     cluster.api.list(collectionPath(POLICIES)).map((policy) => policy['status']),
     cluster.api.list(collectionPath(PROPOSALS)),
-    cluster.pods().map(({ object }) => object.spec.containers.map((each) => ({ ...each, command: [] }))),
+    cluster.pods().map(({ object }) => object.spec),
   ]);
   return execs.filter(({ name }) => stored.includes(name));
 }

@@ -28,6 +28,7 @@ import { describeWithdrawal } from '../../views/exceptions/withdrawal-effect.ts'
 import { type Plan, reporting } from '../plan.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { listCopies } from '../../model/protection-facts.ts';
+import { findEntrypointHarm } from './entrypoint-refusal.ts';
 
 /** A request to remove paths or other rules from certain exceptions, such as the exceptions for one workload. */
 export interface Withdrawal {
@@ -125,8 +126,14 @@ export async function planExceptionRemoval(
     namespace === undefined
       ? listCopyChanges(copies ?? [], clusterPolicyOf(edited))
       : [[policyOf(object), policyOf(edited).spec] as const];
+  const notes = [effect, ...(await warnOfChanges(reader, changes))];
+  // `policy protect --workload` removes such an exception too, and refuses to if a container could then not start.
+  let harm: PluginError | undefined;
+  if (exception.mode === 'monitor' && exception.until === undefined)
+    for (const [policy, next] of changes) harm ??= await findEntrypointHarm(reader, policy, next);
   return {
-    notes: [effect, ...(await warnOfChanges(reader, changes))],
+    notes,
+    harm,
     steps: [{ write: async () => await target.update(change), ...reporting('Withdrew', 'withdraw', what) }],
   };
 }

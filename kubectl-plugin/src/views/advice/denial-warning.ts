@@ -22,9 +22,15 @@ const HEADINGS = {
  * unprintable characters before printing.
  */
 export function warnOfDenials(denials: readonly Denial[]): Warning[] {
-  const byHeading = Object.groupBy(denials.filter(isNew), ({ role, certainty }) => {
-    if (certainty !== 'certain') return 'uncertain';
-    return role === 'entrypoint' ? 'entrypoint' : 'certain';
+  const caused = denials.filter(isNew);
+  // An entrypoint is often known from several sources, of which only some show that it is the entrypoint.
+  const fileOf = ({ workload, exec }: Denial): string => `${workload.title} ${pathKey(exec)}`;
+  const entrypoints = new Set(
+    caused.filter((each) => each.role === 'entrypoint' && each.certainty === 'certain').map(fileOf),
+  );
+  const byHeading = Object.groupBy(caused, (each) => {
+    if (entrypoints.has(fileOf(each))) return 'entrypoint';
+    return each.certainty === 'certain' ? 'certain' : 'uncertain';
   });
   return (['entrypoint', 'certain', 'uncertain'] as const).flatMap((kind) => {
     const some = byHeading[kind];
