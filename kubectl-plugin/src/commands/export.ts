@@ -38,7 +38,7 @@ import { preparePromotion, type Promotion } from '../plans/proposals/promotion.t
 import { listPodSpecs, type PodSpecOf } from '../model/proposal-pod-specs.ts';
 import { summarizeProposal } from '../review/proposal-summary.ts';
 import { findUnusualPaths } from '../review/unusual-paths.ts';
-import { describeCommit } from '../views/workloads/binding-step.ts';
+import { describeCommit } from '../plans/steps/binding-step.ts';
 import { titleOfPolicy } from './compare-files.ts';
 import { findOutdatedFiles, writePolicyFiles } from './export-directory.ts';
 import { readPromotion } from './promote.ts';

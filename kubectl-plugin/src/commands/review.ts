@@ -28,7 +28,7 @@ import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable, type Column } from '../output/table.ts';
 import { compareWithDraft } from '../plans/proposals/proposal-draft.ts';
-import { toExportCommand } from '../views/workloads/binding-step.ts';
+import { toExportCommand } from '../plans/steps/binding-step.ts';
 import { treeNotes, restrictionNotes } from '../review/proposal-conditions.ts';
 import { coverageNotes, dangerNotes, hasVaried } from '../views/proposals/proposal-findings.ts';
 import type { PodSpec } from '../base/kube-types.ts';

@@ -11,7 +11,7 @@ import { isProse, type Prose } from '../base/prose.ts';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
 import type { LeftoverExceptions } from '../model/deleted-namespaces.ts';
-import type { Restart } from '../views/workloads/restart.ts';
+import type { Restart } from '../model/restart.ts';
 import type { WorkloadRow } from '../model/workload-row.ts';
 import type { ForecastDenial } from '../plans/steps/risks.ts';
 import type { NamedReadiness } from '../forecast/listed-readiness.ts';

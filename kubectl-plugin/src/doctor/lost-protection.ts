@@ -15,7 +15,7 @@ import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { findTool } from '../cluster/git-managers.ts';
 import { listObjects } from '../cluster/objects.ts';
 import { CONTROLLER_REVISIONS, templatePolicy } from '../cluster/workloads.ts';
-import { findBindingStep } from '../views/workloads/binding-step.ts';
+import { findBindingStep } from '../plans/steps/binding-step.ts';
 import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
 import { createdMsOf } from '../base/kube-types.ts';
 

@@ -5,7 +5,7 @@ import { isFinished, type Pod, textsOf } from '../base/kube-types.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
-import { toExportCommand } from '../views/workloads/binding-step.ts';
+import { toExportCommand } from '../plans/steps/binding-step.ts';
 import type { PodAndState } from '../model/pod-protection.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
 

@@ -13,7 +13,7 @@ import { activeCondition, labelsOf } from '../base/kube-types.ts';
 import { toHandoverCommand } from '../cluster/applied-fields.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { describeHeldFields, findHeldFields } from '../cluster/second-owners.ts';
-import { findBindingStep } from '../views/workloads/binding-step.ts';
+import { findBindingStep } from '../plans/steps/binding-step.ts';
 import { describeCoverage } from '../views/proposals/proposal-findings.ts';
 import {
   type Cause,

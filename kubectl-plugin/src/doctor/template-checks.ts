@@ -15,9 +15,9 @@ import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
 import { counted } from '../output/named.ts';
 import { StepRisks } from '../plans/steps/risks.ts';
-import { restartOf } from '../views/workloads/restart.ts';
-import { OPERATOR_LABEL_DANGER } from '../views/workloads/binding-step.ts';
-import { toWorkloadObject } from '../model/workload-pods.ts';
+import { restartOf } from '../model/restart.ts';
+import { OPERATOR_LABEL_DANGER } from '../plans/steps/binding-step.ts';
+import { toWorkloadObject } from '../model/workload-object.ts';
 import { describeWorkloads } from '../model/workload-rows.ts';
 import {
   type Cause,

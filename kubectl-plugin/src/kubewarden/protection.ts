@@ -8,7 +8,7 @@ import { inNamespace } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
 import { type PodAndState, policyNamesOf } from '../model/pod-protection.ts';
-import { toWorkloadObject } from '../model/workload-pods.ts';
+import { toWorkloadObject } from '../model/workload-object.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { STATE_FACTS, readNamespaces } from '../model/namespace-reader.ts';
 

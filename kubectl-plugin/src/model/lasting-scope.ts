@@ -6,7 +6,7 @@ import { isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { findObject, ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
-import { toWorkloadObject, type WorkloadObject } from './workload-pods.ts';
+import { toWorkloadObject, type WorkloadObject } from './workload-object.ts';
 import { Namespace, type PlacedContainer } from './namespace.ts';
 
 export const IMAGE_REASONS: Readonly<Record<ImageReason, string>> = {

@@ -23,7 +23,7 @@ import {
   orError,
   withGateRefusals,
 } from './protection-facts.ts';
-import { hasUnlistedOwner, toWorkloadObject, workloadSelector } from './workload-pods.ts';
+import { hasUnlistedOwner, toWorkloadObject, workloadSelector } from './workload-object.ts';
 import type { AgentFacts } from './pod-protection.ts';
 
 /** If the user may not list a resource, `required` throws the ApiError, and `optional` notes it in `forbidden`. */

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { policyOf } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
 import { Namespace } from './namespace.ts';
-import { toWorkloadObject } from './workload-pods.ts';
+import { toWorkloadObject } from './workload-object.ts';
 
 const namespace = 'shop';
 const SPEC = { containers: [{ name: 'app', image: 'shop/app:1' }] };

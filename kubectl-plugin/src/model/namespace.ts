@@ -20,7 +20,7 @@ import { containerNames } from '../cluster/workloads.ts';
 import { findImageReason, type WorkloadContainer, type WorkloadOrigin } from '../evidence/narrow-scope.ts';
 import { type AgentFacts, assessPods, type PodAndState } from './pod-protection.ts';
 import { isPartOfOwner, toWorkloadKey, Workload, type WorkloadViolation } from './workload.ts';
-import type { WorkloadObject } from './workload-pods.ts';
+import type { WorkloadObject } from './workload-object.ts';
 import { errorsOf, isParsed } from './protection-facts.ts';
 
 /** The objects of one namespace. A list that is left out was not read. */

@@ -23,7 +23,7 @@ import {
   WORKLOADS,
   type WorkloadResource,
 } from '../cluster/workloads.ts';
-import { toWorkloadObject } from './workload-pods.ts';
+import { toWorkloadObject } from './workload-object.ts';
 import { PODS_AND_OBJECTS, readNamespace, readNamespaces } from './namespace-reader.ts';
 import type { Namespace } from './namespace.ts';
 

@@ -3,7 +3,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { describe, expect, it } from 'vitest';
 import { policyOf } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
-import { toWorkloadObject } from './workload-pods.ts';
+import { toWorkloadObject } from './workload-object.ts';
 import { describeWorkloads } from './workload-rows.ts';
 import { Namespace, type NamespaceContents } from './namespace.ts';
 

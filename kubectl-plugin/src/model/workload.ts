@@ -6,7 +6,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 import { namingOf, type WorkloadOrigin } from '../evidence/narrow-scope.ts';
-import type { WorkloadObject } from './workload-pods.ts';
+import type { WorkloadObject } from './workload-object.ts';
 
 /** A violation in the status of a policy. An exec that violates several policies has one in each. */
 export interface WorkloadViolation {

@@ -29,7 +29,7 @@ import {
   type WorkloadResource,
   WORKLOADS,
 } from '../../cluster/workloads.ts';
-import { OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
+import { OPERATOR_LABEL_DANGER } from '../steps/binding-step.ts';
 import { warnOfBinding } from '../denial-preview.ts';
 import { describeMissedContainers, predictContainers } from '../../model/missed-containers.ts';
 import { listPolicies } from '../../model/protection-facts.ts';
@@ -41,7 +41,7 @@ import {
   waitsForReadyPods,
 } from '../../model/rollout-progress.ts';
 import { warnOfUnreadyPods } from '../stalled-rollout.ts';
-import { findKeeper } from '../../model/workload-pods.ts';
+import { findKeeper } from '../../model/workload-object.ts';
 import { CONTINUE, type PlanStep, type Plan, saying, toWarnings } from '../plan.ts';
 import { awaitPods, listOwnPods } from '../rollout-wait.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';

@@ -3,7 +3,7 @@ import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/appli
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { findNeededRestart, toWaitingFacts } from './waiting-choice.ts';
-import { restartOf } from '../../views/workloads/restart.ts';
+import { restartOf } from '../../model/restart.ts';
 import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
 import { assumedStateOf, type WorkloadDetails } from '../../model/workload-rows.ts';
 import {

@@ -7,7 +7,7 @@ import type { AbsentWorkload } from '../../forecast/absent-workloads.ts';
 import { formatStep, type ListedStep } from '../../forecast/readiness-report.ts';
 import { formatNotes, hasNote } from '../../model/workload-notes.ts';
 import type { AdvisedWorkload } from '../../forecast/listed-workload.ts';
-import { describeCommit } from '../../views/workloads/binding-step.ts';
+import { describeCommit } from './binding-step.ts';
 import { listAbsentWorkloads, type NamedReadiness } from '../../forecast/listed-readiness.ts';
 import {
   describeWorkloads,

@@ -10,8 +10,8 @@ import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
 import type { ReadyAfter } from '../protect/gradual-protection.ts';
 import type { WorkloadRow } from '../../model/workload-row.ts';
-import { findBindingStep, toExportCommand } from '../../views/workloads/binding-step.ts';
-import type { Restart } from '../../views/workloads/restart.ts';
+import { findBindingStep, toExportCommand } from './binding-step.ts';
+import type { Restart } from '../../model/restart.ts';
 
 /**
  * The value of `--ready-after` that the manual uses. Advice assumes it, because the user's last value is not stored.

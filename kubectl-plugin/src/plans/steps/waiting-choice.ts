@@ -9,7 +9,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { isFinished } from '../../base/kube-types.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
-import { type Restart, restartOf } from '../../views/workloads/restart.ts';
+import { type Restart, restartOf } from '../../model/restart.ts';
 import type { ReadyAfter } from '../protect/gradual-protection.ts';
 import type { ProtectCause, Step } from './step.ts';
 

@@ -22,7 +22,7 @@ import {
   PROPOSALS,
 } from '../../cluster/objects.ts';
 import { isParsed, orError, toAgentFacts } from '../../model/protection-facts.ts';
-import { toWorkloadObject, workloadSelector } from '../../model/workload-pods.ts';
+import { toWorkloadObject, workloadSelector } from '../../model/workload-object.ts';
 import { WORKLOADS } from '../../cluster/workloads.ts';
 import { type NamespaceModel, toNamespaceModel } from './namespace-model.ts';
 import { createResourceWatch } from './resource-watch.ts';

@@ -10,7 +10,7 @@ import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import type { Workload } from '../../model/workload.ts';
-import { restartOf } from '../workloads/restart.ts';
+import { restartOf } from '../../model/restart.ts';
 import { settingsCommand, policyOperand } from './violation-remedies.ts';
 import type { DeniedRelease } from '../../model/release-history.ts';
 

@@ -1,9 +1,9 @@
 // Chooses the kubectl command that replaces the pods of a workload. Every suggested restart comes from here.
-import { type Command, kubectl } from '../../base/command.ts';
-import type { Pod } from '../../base/kube-types.ts';
-import { isReady, isTerminating } from '../../cluster/components.ts';
-import { ALL_PODS_STOP } from '../../model/rollout-progress.ts';
-import type { Workload } from '../../model/workload.ts';
+import { type Command, kubectl } from '../base/command.ts';
+import type { Pod } from '../base/kube-types.ts';
+import { isReady, isTerminating } from '../cluster/components.ts';
+import { ALL_PODS_STOP } from './rollout-progress.ts';
+import type { Workload } from './workload.ts';
 
 const ONE_POD_STOPS = 'one pod stops at once, which can cost a database its quorum or its primary';
 
