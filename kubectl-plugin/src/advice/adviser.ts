@@ -1,6 +1,7 @@
 // Works out what a user can do about a violation: its cause, whether it looks like an attack, and the changes of the
 // policy that would resolve it. Those changes are called "options", and the narrowest comes first. Commands and the
 // browser page present this answer. outlets.ts says which options each of them may show or apply.
+import { groupsOf } from '../base/groups.ts';
 import { type ShellStart, toReportedStart } from '../evidence/shell-starts.ts';
 import { isEnforcedCopy, isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
@@ -135,12 +136,12 @@ export function findSuspicions<Exec extends AdvisedExec>(
 function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, SuggestedEntry> {
   const entries = new Map<AdvisedExec, SuggestedEntry>();
   const isShellLike = ({ executablePath }: AdvisedExec) => hasShellName(executablePath, 'restricted');
-  const groups = Map.groupBy(
+  const groups = groupsOf(
     cases.filter(({ exec }) => isShellLike(exec)),
     ({ exec, scope, restriction }) => JSON.stringify([exec.containerName, scope, restriction]),
   );
-  for (const [first, ...others] of groups.values()) {
-    if (first === undefined || !isReadable(first.policy)) continue;
+  for (const [first, ...others] of groups) {
+    if (!isReadable(first.policy)) continue;
     const { scope, restricted, own, all } = first;
     const asked = [first, ...others].map(({ exec }) => exec);
     const ids = new Set(asked.map(({ id }) => id));

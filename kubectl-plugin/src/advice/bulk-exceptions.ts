@@ -3,6 +3,7 @@
 import { finishSteps } from '@runtime-enforcer/api/base/steps';
 import { findListedTokens } from '@runtime-enforcer/api/credentials/token-shape';
 import { AFTER_ALL_ENDS, rulesForRecord, withSettings } from '@runtime-enforcer/api/policy/effective-rules';
+import { groupsOf } from '../base/groups.ts';
 import { isInScope, narrowestScope, type NarrowScope } from '../evidence/narrow-scope.ts';
 import { isAllowedBy, mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import { allowsUsualShell, hasOpenCommand } from '@runtime-enforcer/api/policy/shell-access';
@@ -116,9 +117,9 @@ export function findBulkExceptions(question: Question, execs: readonly AdvisedEx
   const shells = advise(question, besideDeniedSidecars(question, execs)).filter(
     ({ entry }) => entry !== undefined,
   );
-  const groups = Map.groupBy(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope]));
+  const groups = groupsOf(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope]));
   const all = listAllRecords(question.policies);
-  const wanted = [...groups.values()].flatMap((steps) => findBulkException(steps, known, all) ?? []);
+  const wanted = groups.map((steps) => findBulkException(steps, known, all));
   if (isWithinLimits(question.policy, wanted)) return wanted;
   if (question.omitsSignedEntries !== true)
     return findBulkExceptions({ ...question, omitsSignedEntries: true }, execs);
@@ -154,12 +155,11 @@ export function toException({ policy, scope, container, settings }: BulkExceptio
 }
 
 function findBulkException(
-  steps: readonly Advice[],
+  steps: readonly [Advice, ...Advice[]],
   known: readonly AdvisedExec[],
   all: readonly ViolationRecord[],
-): BulkException | undefined {
+): BulkException {
   const [first] = steps;
-  if (first === undefined) return undefined;
   const { policy, scope } = first;
   const container = first.exec.containerName;
   const covered = known.filter((exec) => exec.containerName === container && isInScope(exec, scope));

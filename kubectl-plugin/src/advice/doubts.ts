@@ -1,6 +1,6 @@
 // Finds the reasons against suggesting a change of a policy, such as an attack on the workload. They are called
 // "doubts". outlets.ts says which commands then hold the change back.
-import { memoize, oncePerObject } from '../base/memoize.ts';
+import { oncePerObject } from '../base/memoize.ts';
 import { isImplicit, isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord, withSettings } from '@runtime-enforcer/api/policy/effective-rules';
 import { isInScope } from '../evidence/narrow-scope.ts';
@@ -126,10 +126,8 @@ export function findCoveredAttack(each: Question & CoveredPlace): AdvisedExec | 
 
 function listCoveredWorkloads(place: CoveredPlace): ReadonlySet<string> {
   const list = () => new Set(place.all.filter((record) => isCovered(place, record)).map(workloadOf));
-  return memoize(
-    list,
-    coveredWorkloadsIn(place.all),
-  )(JSON.stringify([place.exec.containerName, place.scope]));
+  const key = JSON.stringify([place.exec.containerName, place.scope]);
+  return coveredWorkloadsIn(place.all).getOrInsertComputed(key, list);
 }
 
 function workloadOf({ workloadKind, workloadName, podName }: AdvisedExec): string {

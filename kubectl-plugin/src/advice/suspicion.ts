@@ -1,7 +1,7 @@
 // Decides whether a violation may be an attack, from its file, its shell command and the program that started it. For
 // such a violation, the plugin shows how to respond to an attack before it shows how to allow the exec.
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
-import { memoize, oncePerObject } from '../base/memoize.ts';
+import { oncePerObject } from '../base/memoize.ts';
 import { fileNameOf } from '@runtime-enforcer/api/paths/executable-path';
 import {
   listedCommands,
@@ -114,7 +114,7 @@ export function isInjectedAnywhere(
     other.containerName === containerName &&
     other.executablePath === executablePath &&
     findInjection(other, all, rules) !== undefined;
-  return memoize(() => all.some(isInjected), injectedShellsIn(all))(key);
+  return injectedShellsIn(all).getOrInsertComputed(key, () => all.some(isInjected));
 }
 
 /**
@@ -143,7 +143,10 @@ export function findInjections(
   const records: readonly WorkloadExec[] = listRecordsOfContainer(all, exec);
   // An exec that is not among the violations adds a command to the comparison, so its answer cannot be shared.
   if (!records.includes(exec)) return compare();
-  return memoize(compare, injectionsIn(records))(JSON.stringify([exec.caller, listedCommands(rules)]));
+  return injectionsIn(records).getOrInsertComputed(
+    JSON.stringify([exec.caller, listedCommands(rules)]),
+    compare,
+  );
 }
 
 /**

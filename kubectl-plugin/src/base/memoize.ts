@@ -1,8 +1,6 @@
 /** Returns a function that caches the result of `compute` for each key. */
-export function memoize<Key, Result>(
-  compute: (key: Key) => Result,
-  known: Pick<Map<Key, Result>, 'getOrInsertComputed'> = new Map(),
-): (key: Key) => Result {
+export function memoize<Key, Result>(compute: (key: Key) => Result): (key: Key) => Result {
+  const known = new Map<Key, Result>();
   return (key) => known.getOrInsertComputed(key, compute);
 }
 
@@ -10,5 +8,6 @@ export function memoize<Key, Result>(
 export function oncePerObject<Key extends object, Result>(
   compute: (key: Key) => Result,
 ): (key: Key) => Result {
-  return memoize(compute, new WeakMap());
+  const known = new WeakMap<Key, Result>();
+  return (key) => known.getOrInsertComputed(key, compute);
 }

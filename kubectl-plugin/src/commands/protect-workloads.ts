@@ -39,7 +39,7 @@ import {
   manual,
   type WorkloadStep,
 } from '../plans/protect/workload-steps.ts';
-import { operandOf } from '../plans/steps/step.ts';
+import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { WorkloadDetails } from '../model/workload-rows.ts';
 import {
   planTemporaryMonitor,
@@ -245,7 +245,7 @@ async function select(
     // just to throw the error for such an operand.
     if (!isOpening) splitWorkload(operand);
     const named = await resolveWorkload(operand, connect);
-    wanted.set(operandOf(named), named);
+    wanted.set(workloadOperand(named), named);
   }
 
   const connection = await connect();
@@ -305,13 +305,13 @@ async function findOpened(
   if (first === undefined) return undefined;
   const { podWorkload } = first;
   if (isSameWorkload(named, podWorkload)) return findRow(all, podWorkload);
-  const words = ['unprotect', operandOf(podWorkload), '-n', namespace];
+  const words = ['unprotect', workloadOperand(podWorkload), '-n', namespace];
   for (const name of ['for', 'reason']) {
     const value = options.text(name);
     if (value !== undefined) words.push(`--${name}`, value);
   }
   throw new PluginError(
-    `${operandOf(named)} is part of ${operandOf(podWorkload)}, and only the whole workload can be switched to monitor mode`,
+    `${workloadOperand(named)} is part of ${workloadOperand(podWorkload)}, and only the whole workload can be switched to monitor mode`,
     plugin`${words}`,
   );
 }

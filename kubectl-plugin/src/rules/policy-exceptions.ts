@@ -30,6 +30,7 @@ import {
   withSpec,
 } from '../cluster/objects.ts';
 import type { RuleChange } from './rule-edits.ts';
+import { groupsOf } from '../base/groups.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 
 /** Returns the advice for a policy that has too many exceptions. `namespace` is undefined for a cluster policy. */
@@ -41,7 +42,7 @@ export function adviseOnRoom(namespace: string | undefined): string {
   return `the limit counts both the exceptions that allow programs and those that keep a workload in monitor mode. ${remedy}`;
 }
 
-/** Returns the workload of an exception as `--workload` takes it, such as `deployment/web`. */
+/** Returns the name of a workload as commands take it, such as `deployment/web`. */
 export function workloadOperand({ kind, name }: WorkloadReference): string {
   return `${kind.toLowerCase()}/${name}`;
 }
@@ -51,16 +52,14 @@ export function workloadOperand({ kind, name }: WorkloadReference): string {
  * one exception. Every exception also gets the fields of `common`, such as a reason.
  */
 export function toExceptions(changes: readonly RuleChange[], common: PolicyException): PolicyException[] {
-  const groups = Map.groupBy(changes, ({ container, scope }) => JSON.stringify([container, scope]));
-  const exceptions: PolicyException[] = [];
-  for (const [first, ...others] of groups.values()) {
-    if (first === undefined) continue;
-    const exception: Writable<PolicyException> = { ...common, ...first.scope };
-    if (first.container !== OTHER_CONTAINERS) exception.container = first.container;
-    exception.executables = joinSettings(first.settings, ...others.map(({ settings }) => settings));
-    exceptions.push(exception);
-  }
-  return exceptions;
+  return groupsOf(changes, ({ container, scope }) => JSON.stringify([container, scope])).map(
+    ([first, ...others]) => {
+      const exception: Writable<PolicyException> = { ...common, ...first.scope };
+      if (first.container !== OTHER_CONTAINERS) exception.container = first.container;
+      exception.executables = joinSettings(first.settings, ...others.map(({ settings }) => settings));
+      return exception;
+    },
+  );
 }
 
 export type ExceptionEdit = (exceptions: readonly PolicyException[]) => readonly PolicyException[];

@@ -41,7 +41,7 @@ import { writeRules } from '../rules/stricter-rules.ts';
 import { awaitPods } from '../rollout-wait.ts';
 import { ALL_PODS_STOP } from '../../model/rollout-progress.ts';
 import { StepRisks } from '../steps/risks.ts';
-import { operandOf } from '../steps/step.ts';
+import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { toSuggestion } from '../steps/suggestion.ts';
 import { awaitPolicy } from '../waits.ts';
 import {
@@ -191,7 +191,7 @@ function suggestNextStep({ workload, step: { next } }: Entry<ManualStep>): Prose
 
 const NAME_COLUMNS: readonly Column<Entry<unknown>>[] = [
   { title: 'NAMESPACE', cell: ({ workload }) => workload.row.namespace },
-  { title: 'WORKLOAD', cell: ({ workload }) => operandOf(workload.row) },
+  { title: 'WORKLOAD', cell: ({ workload }) => workloadOperand(workload.row) },
 ];
 
 const PLAN_COLUMNS: readonly Column<Entry>[] = [
@@ -333,7 +333,7 @@ async function roll(connection: Connection, entry: Entry, rollout: Rollout): Pro
   const { restricts = false, previewsBindings = false } = rollout;
   const promotion = { name, mode: 'monitor', restricts, deniesDrift: true } as const;
   const { steps = [] } = has(entry, 'promote') ? await planPromotion(connection, promotion) : {};
-  const { resource, name: workload } = parseWorkload(operandOf(entry.workload.row));
+  const { resource, name: workload } = parseWorkload(workloadOperand(entry.workload.row));
   const { title, get } = objectAt(connection, resource, workload);
   const wanted = wantedLabel(entry);
   async function write(): Promise<void> {
@@ -405,7 +405,7 @@ function awaitNodes(connection: Connection, entry: Entry): readonly PlanStep[] {
 }
 
 function awaitRollout(connection: Connection, entry: Entry): readonly PlanStep[] {
-  const workload = parseWorkload(operandOf(entry.workload.row));
+  const workload = parseWorkload(workloadOperand(entry.workload.row));
   return entry.workload.object?.blocker === undefined
     ? [awaitPods(connection, workload, wantedLabel(entry))]
     : [];
@@ -417,7 +417,7 @@ function describeRemedy(entry: Entry): Prose {
   const remedy = 'resolve the error above, and then run the same command again to continue';
   if (!has(entry, 'bind', 'wait') || wantedLabel(entry) === undefined) return remedy;
   const { row: workload } = entry.workload;
-  return prose`${remedy}. To unbind the workload instead: ${plugin`unprotect ${operandOf(workload)} -n ${workload.namespace}`}`;
+  return prose`${remedy}. To unbind the workload instead: ${plugin`unprotect ${workloadOperand(workload)} -n ${workload.namespace}`}`;
 }
 
 /**
@@ -439,5 +439,5 @@ function has({ step }: Pick<Entry, 'step'>, ...actions: readonly StepAction[]): 
 }
 
 function titleOf({ workload: { row } }: Entry): string {
-  return `${row.namespace} ${operandOf(row)}`;
+  return `${row.namespace} ${workloadOperand(row)}`;
 }

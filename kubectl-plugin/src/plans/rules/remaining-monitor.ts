@@ -1,6 +1,5 @@
 // `policy protect --workload` and `policy protect --image` only remove one exception. This file builds the error that
 // something else still keeps the containers in monitor mode, such as the mode of the whole policy.
-import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { resolveRules, type RuleSubject } from '@runtime-enforcer/api/policy/effective-rules';
@@ -17,14 +16,13 @@ import { isClusterPause } from '@runtime-enforcer/api/resources/temporary-except
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreApiError } from '@runtime-enforcer/kube/api-error';
+import { findMonitorEnd } from '../unprotect/temporary-monitor.ts';
 import { type Command, plugin } from '../../base/command.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeEnd } from '../../base/duration.ts';
 import { indentLine, type Message } from '../../base/line.ts';
 import { anyPolicyOf } from '../../cluster/objects.ts';
 import { joinEqualParagraphs } from '../../output/paragraphs.ts';
-import { monitorCommand } from '../../views/advice/release-steps.ts';
-import { policyOperand } from '../../views/advice/violation-remedies.ts';
 import { fetchCheckedContainers, findCovered } from '../../model/exception-coverage.ts';
 import { readOrigins } from '../../model/lasting-scope.ts';
 import type { Shortfall } from '../plan.ts';
@@ -142,12 +140,10 @@ function describeException({ policy, handle }: RuleSource, exception: PolicyExce
 
 /** Returns the command that ends the monitor mode of an exception, or undefined if the user has to edit the policy. */
 function findEndingCommand(policy: WorkloadPolicy, exception: PolicyException): Command | undefined {
-  const { namespace, workload, image, container, until } = exception;
-  if (isClusterPause(exception)) return plugin`unprotect ${clusterWords(managerOf(policy) ?? '')} --for 0`;
+  const { namespace, workload, image, until } = exception;
+  if (isClusterPause(exception)) return findMonitorEnd(policy, exception);
   if (namespace === undefined) return undefined;
-  if (until === undefined)
-    return (workload ?? image) === undefined ? undefined : toProtectCommand(policy, exception);
-  if (!isTemporaryMonitor(exception) || (image ?? container) !== undefined) return undefined;
-  if (workload !== undefined) return monitorCommand(policyOperand(policy), namespace, workload, '0');
-  return plugin`unprotect namespace ${namespace} --for 0`;
+  if (until !== undefined)
+    return isTemporaryMonitor(exception) ? findMonitorEnd(policy, exception) : undefined;
+  return (workload ?? image) === undefined ? undefined : toProtectCommand(policy, exception);
 }

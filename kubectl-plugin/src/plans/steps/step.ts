@@ -99,7 +99,7 @@ interface ProtectOptions {
 /** Returns the commands of a step in the order in which they are run. A step that only waits has none. */
 export function listCommands(step: Step, subject: StepSubject): readonly Command[] {
   const { namespace, proposal = '' } = subject;
-  const operand = operandOf(subject);
+  const operand = workloadOperand(subject);
   switch (step.kind) {
     case 'doctor':
       return [plugin`doctor`];
@@ -184,9 +184,4 @@ export function toProtectCommand(
   if (image !== undefined) scope.push('--image', image);
   if (container !== undefined) scope.push('--container', container);
   return plugin`policy protect ${policyOperand(policy)} ${scope} -n ${policy.metadata.namespace}`;
-}
-
-/** Returns the name of a workload as commands take it, such as `deployment/web`. */
-export function operandOf({ kind, name }: Pick<WorkloadRow, 'kind' | 'name'>): string {
-  return `${kind.toLowerCase()}/${name}`;
 }

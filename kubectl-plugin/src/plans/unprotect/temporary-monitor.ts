@@ -17,7 +17,7 @@ import { UsageError } from '@runtime-enforcer/api/base/errors';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { plugin } from '../../base/command.ts';
+import { type Command, plugin } from '../../base/command.ts';
 import { prose, type Prose } from '../../base/prose.ts';
 import { describeEnd, parseEnd, toTimestamp } from '../../base/duration.ts';
 import { PluginError } from '../../base/plugin-error.ts';
@@ -270,18 +270,24 @@ function describeOther(
   other: PolicyException,
   wanted: MonitorScope & Opening,
 ): Prose | undefined {
-  const { namespace, workload, container, image, until = '' } = other;
+  const { until = '' } = other;
   const overlaps = containsScope(other, wanted) || containsScope(wanted, other);
   if (!overlaps || (wanted.until !== undefined && Date.parse(until) <= Date.parse(wanted.until)))
     return undefined;
   const text = `${describeScope(other)} stays in monitor mode until ${until}`;
-  if ((container ?? image) !== undefined) return text;
-  if (namespace === undefined)
-    return prose`${text}. To end that now: ${plugin`unprotect ${clusterWords(managerOf(policy) ?? '')} --for 0`}`;
-  const command = workload
-    ? monitorCommand(policyOperand(policy), namespace, workload, '0')
-    : plugin`unprotect namespace ${namespace} --for 0`;
-  return prose`${text}. To end that now: ${command}`;
+  const command = findMonitorEnd(policy, other);
+  return command === undefined ? text : prose`${text}. To end that now: ${command}`;
+}
+
+/** Returns the command that ends a temporary monitor mode. There is none for a single container or image. */
+export function findMonitorEnd(
+  policy: WorkloadPolicy,
+  { namespace, workload, container, image }: PolicyException,
+): Command | undefined {
+  if ((container ?? image) !== undefined) return undefined;
+  if (namespace === undefined) return plugin`unprotect ${clusterWords(managerOf(policy) ?? '')} --for 0`;
+  if (workload === undefined) return plugin`unprotect namespace ${namespace} --for 0`;
+  return monitorCommand(policyOperand(policy), namespace, workload, '0');
 }
 
 /**
@@ -336,12 +342,8 @@ class PolicyOpening {
     const { until } = this.#opening;
     if (until === undefined)
       return { write, ...reporting('Ended', 'end', `the temporary monitor mode of ${this.subject}`) };
-    const end = describeEnd(until, clusterNowMs());
-    return {
-      write,
-      done: [`Switched ${this.subject} to monitor mode until ${end}.`],
-      would: [`Would switch ${this.subject} to monitor mode until ${end}.`],
-    };
+    const what = `${this.subject} to monitor mode until ${describeEnd(until, clusterNowMs())}`;
+    return { write, ...reporting('Switched', 'switch', what) };
   }
 
   /**

@@ -84,7 +84,7 @@ export async function planWorkloadMonitor(
   });
   const notes = [...(plan.notes ?? []), ...(await describeReach(connection, policy, workload, request))];
   if (policy.unreadable !== undefined) notes.push({ warning: policy.unreadable.cause });
-  return { ...plan, notes, next: next };
+  return { ...plan, notes, next };
 }
 
 /**

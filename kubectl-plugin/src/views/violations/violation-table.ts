@@ -45,6 +45,10 @@ export function violationColumns(
     [row, ...(row.others ?? [])].map(textOf).join();
   const hasAcknowledgers = rows.some(({ acknowledgedBy }) => acknowledgedBy !== undefined);
   const hasUsers = rows.some(({ record }) => record.matchedUsers !== undefined);
+  const hasCallers = rows.some(({ record }) => record.caller !== undefined);
+  // Only `-o wide` shows the callers, unless a rule on callers or arguments caused one of the violations.
+  const isCallerRelevant = rows.some(({ record }) => isConditionReason(record.reason));
+  const hasArguments = rows.some((row) => recordedIn(row).arguments !== undefined);
   return [
     ...only(shown.namespaces, { title: 'NAMESPACE', cell: ({ namespace }) => namespace }),
     ...only(shown.places, { title: 'POLICY', cell: joined(({ policy }) => policy) }),
@@ -74,13 +78,14 @@ export function violationColumns(
       overflow: 'verbatim',
       cell: ({ record }) => record.matchedUsers?.join() ?? '-',
     }),
-    ...callerColumns(rows, ({ record }) => record),
+    ...only(hasCallers, {
+      title: 'CALLER',
+      wide: !isCallerRelevant,
+      overflow: 'verbatim',
+      cell: ({ record }) => record.caller ?? '-',
+    }),
     { title: 'EXECUTABLE', overflow: 'verbatim', cell: ({ record }) => describeExecutable(record) },
-    ...argumentColumns(rows, recordedIn).map((column) => ({
-      ...column,
-      cell: (row: ViolationRow) =>
-        row.values === undefined ? column.cell(row) : `${column.cell(row)} (newest of ${row.values} values)`,
-    })),
+    ...only(hasArguments, { title: 'ARGUMENTS', overflow: 'verbatim', cell: describeArguments }),
   ];
 }
 
@@ -97,21 +102,9 @@ export function formatViolations(
     : formatTable(rows, violationColumns(now, rows, { places: false }), { width });
 }
 
-/**
- * Returns the column CALLER, if any row has a caller. Only `-o wide` shows the column, unless a rule on callers or
- * arguments caused one of the violations.
- */
-function callerColumns<Row>(rows: readonly Row[], execOf: (row: Row) => RecordedExec): Column<Row>[] {
-  const execs = rows.map(execOf);
-  if (execs.every(({ caller }) => caller === undefined)) return [];
-  const wide = !execs.some(({ reason }) => isConditionReason(reason));
-  return [{ title: 'CALLER', wide, overflow: 'verbatim', cell: (row) => execOf(row).caller ?? '-' }];
-}
-
-/** Returns the column ARGUMENTS, if any row has recorded arguments. */
-function argumentColumns<Row>(rows: readonly Row[], execOf: (row: Row) => RecordedExec): Column<Row>[] {
-  if (rows.every((row) => execOf(row).arguments === undefined)) return [];
-  return [{ title: 'ARGUMENTS', overflow: 'verbatim', cell: (row) => formatArguments(execOf(row)) || '-' }];
+function describeArguments(row: ViolationRow): string {
+  const text = formatArguments(recordedIn(row)) || '-';
+  return row.values === undefined ? text : `${text} (newest of ${row.values} values)`;
 }
 
 /** Returns the path of an executable. If it was not started as a program, a suffix such as "(library)" says how. */
