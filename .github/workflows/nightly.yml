@@ -43,7 +43,7 @@ jobs:
       # The tests create namespaces, mounts and BPF maps.
       options: --privileged
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # Tests build earlier releases from the history, and the version check reads the tags.
           fetch-depth: 0

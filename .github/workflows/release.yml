@@ -22,7 +22,7 @@ jobs:
       # cosign signs with the identity of this workflow.
       id-token: write
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # Tests build earlier releases from the history, and the version check reads the tags.
           fetch-depth: 0
