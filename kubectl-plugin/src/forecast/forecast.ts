@@ -73,7 +73,8 @@ type Labels = ReadonlyMap<string, string>;
  */
 export function forecast(namespace: Namespace, change: Change): Denial[] {
   const { after = [], workloads = namespace.workloads } = change;
-  const before = storedPoliciesOf(namespace);
+  // The stored policies are indexed once for each namespace. What a set remembers depends on the time, and is not kept.
+  const before = new PolicySet([], storedPoliciesOf(namespace));
   const outlook = { namespace, change, before, after: new PolicySet(after, before), nowMs: clusterNowMs() };
   return workloads.flatMap((workload) => {
     if (workload.isExempt) return [];
@@ -144,10 +145,13 @@ class PolicySet {
 
   /** Returns the policies that apply to the container of an exec, in a pod with these labels. */
   select({ exec }: KnownExec, labels: Labels, atMs: number): readonly AppliedPolicy[] {
-    const subject = subjectOf(exec, atMs);
+    const { containerName, workloadKind, workloadName, podName, image } = exec;
+    const key = [containerName, workloadKind, workloadName, podName, image, atMs, toLabelKey(labels)].join(
+      ' ',
+    );
     return this.#selections.getOrInsertComputed(
-      JSON.stringify([subject, toLabelKey(labels)]),
-      () => selectPolicies({ ...subject, labels }, this.named(labels), this.#summary).applied,
+      key,
+      () => selectPolicies({ ...subjectOf(exec, atMs), labels }, this.named(labels), this.#summary).applied,
     );
   }
 }
@@ -262,9 +266,9 @@ function deniesAlready(
   return before !== undefined && (before.certainty === 'certain' || certainty !== 'certain');
 }
 
-function toLabelKey(labels: Labels): string {
-  return JSON.stringify([labels.get(POLICY_LABEL), labels.get(MODE_LABEL)]);
-}
+const toLabelKey = oncePerObject((labels: Labels) =>
+  JSON.stringify([labels.get(POLICY_LABEL), labels.get(MODE_LABEL)]),
+);
 
 const labelsOfSpecs = oncePerObject(({ specs, allSpecs }: Workload): Labels[] => {
   const all = (specs.length > 0 ? specs : allSpecs).map(labelsOf);

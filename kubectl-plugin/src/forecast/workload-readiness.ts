@@ -57,6 +57,8 @@ export interface ReadinessQuestion {
   /** Set if the rules change, and not only the mode. Workloads that are already protected are then checked too. */
   readonly changesRules?: boolean;
   readonly leastObservedMs?: number | undefined;
+  /** The forecast for `policy`, if the caller has it already. */
+  readonly denials?: readonly Denial[] | undefined;
 }
 
 export interface WorkloadCheck extends WorkloadTraces, Readiness {
@@ -146,7 +148,8 @@ class NamespaceEvidence {
       const records = witness === undefined ? [] : workload.recordsOf(witness);
       return (workload.exists || records.length > 0) && !workload.isExempt ? toTraces(workload, records) : [];
     });
-    this.#denials = Map.groupBy(forecast(facts, { after: [policy] }), ({ workload }) => workload.key);
+    const { denials = forecast(facts, { after: [policy] }) } = question;
+    this.#denials = Map.groupBy(denials, ({ workload }) => workload.key);
     this.#isWitnessBehind =
       witness !== undefined && rulesSinceMs !== Infinity && hasWiderRules(witness.spec, policy.spec);
     const keys = new Set(this.#traces.map(({ key }) => key));

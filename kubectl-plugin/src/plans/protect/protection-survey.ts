@@ -80,6 +80,7 @@ export function surveyDraft(
       const isReplaced = manager !== undefined && manager !== write.handle.name;
       const question = {
         policy: readyAfter === undefined ? target.policy : withoutUntilReady(target.policy),
+        denials: readyAfter === undefined ? forecastTarget(target) : undefined,
         witness,
         changesRules: evidence !== 'policy' || isReplaced,
         rulesSinceMs: isReplaced ? Infinity : write.rulesSinceMs,
