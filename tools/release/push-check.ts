@@ -38,7 +38,7 @@ export async function checkPush(
   const { host } = registry;
   const login = await findLogin(registry, environment);
   const { SSL_CERT_FILE } = environment;
-  const transport = await createRegistryTransport(host, SSL_CERT_FILE ? [SSL_CERT_FILE] : [], environment);
+  await using transport = await createRegistryTransport(host, SSL_CERT_FILE ? [SSL_CERT_FILE] : [], environment);
   const refusals: Refusal[] = [];
   try {
     for (const name of names) {
@@ -57,8 +57,6 @@ export async function checkPush(
     if (!registry.isPlainHttp || /ECONNREFUSED|ENOTFOUND/.test(message))
       throw new UnreachableError(message, { cause });
     printProgress(`${host} could not be checked before the build`);
-  } finally {
-    await transport.close();
   }
   if (refusals.length === 0) return;
   const lines = refusals.map(({ repository, answer }) => `\n  ${repository}: ${answer}`);

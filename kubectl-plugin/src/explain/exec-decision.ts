@@ -101,7 +101,6 @@ export function decideExec(exec: ExecQuery): ExecDecision {
   const known = findKnownFile(exec, link.target ?? findListedTarget(link, applied) ?? exec.path);
   const { file } = known;
   const objections = objectionsTo(file, applied);
-  const isViolation = objections.length > 0;
   const byPolicy = severityOf(file, applied) === DENIED ? 'denied' : 'runs';
 
   // Leave out trials when checking that the node has loaded the policies. A trial never denies an exec, so it cannot
@@ -126,17 +125,18 @@ export function decideExec(exec: ExecQuery): ExecDecision {
     )
   )
     assumptions.push('its redacted value is not the one that an entry lists');
-  const answer = toAnswer(byPolicy, nodeEffect, enforcementProblem);
+  const ifEnforced = enforcementProblem === undefined ? byPolicy : 'notConfirmed';
+  const answer = nodeEffect === 'enforces' ? ifEnforced : 'runs';
   const laterRun = answer === 'denied' ? describeLaterInitRun(known, exec, applied) : undefined;
   return {
     answer: laterRun === undefined ? answer : 'notConfirmed',
     byPolicy,
     note: exec.unchecked ?? enforcementProblem?.note ?? laterRun ?? '',
     assumptions: nodeEffect === 'enforces' ? assumptions.filter((each) => each !== undefined) : [],
-    outcome: isViolation ? outcomeOfViolation(byPolicy, nodeEffect) : outcomeOfPassing(file, selection),
+    outcome: outcomeOf(file, selection, nodeEffect),
     resolvedPath: file.executablePath,
     assumption: fileAssumption,
-    callerAssumption: isViolation ? undefined : callerAssumption,
+    callerAssumption: objections.length > 0 ? undefined : callerAssumption,
     steps: [...explainSteps(subject, selection, known)],
     sameName: findSameName(known, link, objections),
     namespaceDefault: applied.find(({ role }) => role === 'default')?.policy.metadata.name,
@@ -162,35 +162,12 @@ function toSubject(exec: ExecQuery) {
 /** What the node does with a violation in this container. */
 type NodeEffect = 'enforces' | 'onlyReports' | 'checksNothing';
 
-function nodeEffectOf(
-  { unchecked }: ExecQuery,
-  enforcementProblem: EnforcementProblem | undefined,
-): NodeEffect {
-  if (
-    unchecked !== undefined ||
-    enforcementProblem?.kind === 'overrideOff' ||
-    enforcementProblem?.kind === 'unsupported'
-  )
-    return 'checksNothing';
-  return enforcementProblem?.kind === 'overrideMonitor' ? 'onlyReports' : 'enforces';
+function nodeEffectOf({ unchecked }: ExecQuery, problem: EnforcementProblem | undefined): NodeEffect {
+  const kind = problem?.kind;
+  if (unchecked !== undefined || kind === 'overrideOff' || kind === 'unsupported') return 'checksNothing';
+  return kind === 'overrideMonitor' ? 'onlyReports' : 'enforces';
 }
 
-function toAnswer(
-  byPolicy: ExecDecision['byPolicy'],
-  nodeEffect: NodeEffect,
-  enforcementProblem: EnforcementProblem | undefined,
-): ExecDecision['answer'] {
-  if (nodeEffect !== 'enforces') return 'runs';
-  return enforcementProblem === undefined ? byPolicy : 'notConfirmed';
-}
-
-function outcomeOfViolation(
-  byPolicy: ExecDecision['byPolicy'],
-  nodeEffect: NodeEffect,
-): ExecDecision['outcome'] {
-  if (nodeEffect === 'checksNothing') return 'unenforced';
-  return byPolicy === 'denied' && nodeEffect === 'enforces' ? 'denied' : 'reported';
-}
 
 /**
  * Returns the allowed paths that end in the same file name as a path that is not allowed. For example, `/bin/ls` may be
@@ -264,9 +241,14 @@ function severityOf(file: RecordedExec, applied: readonly AppliedPolicy[]): numb
   return decision.action === 'protect' ? DENIED : REPORTED;
 }
 
-function outcomeOfPassing(file: RecordedExec, { applied, unresolved }: PolicySelection) {
-  if (unresolved !== undefined) return 'unbound';
-  return decideFile(file, applied).decision.outcome === 'allowed' ? 'allowed' : 'unrestricted';
+function outcomeOf(file: RecordedExec, selection: PolicySelection, nodeEffect: NodeEffect): ExecDecision['outcome'] {
+  const { decision } = decideFile(file, selection.applied);
+  if (decision.outcome === 'violation') {
+    if (nodeEffect === 'checksNothing') return 'unenforced';
+    return decision.action === 'protect' && nodeEffect === 'enforces' ? 'denied' : 'reported';
+  }
+  if (selection.unresolved !== undefined) return 'unbound';
+  return decision.outcome === 'allowed' ? 'allowed' : 'unrestricted';
 }
 
 /**

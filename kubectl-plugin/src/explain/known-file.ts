@@ -124,7 +124,10 @@ export function findKnownFile(exec: ExecQuery, path: string): KnownFile {
   };
   const loadedAs = isLibrary ? 'Library' : record?.loadedAs;
   if (loadedAs !== undefined) file.loadedAs = loadedAs;
-  const reason = toReason(path, record, { isCallGiven });
+  // If the user has named a caller or a command, the recorded reason `Caller` or `Command` does not carry over, because
+  // it holds only for the caller and the arguments that the violation recorded.
+  const recordedReason = isCallGiven && isConditionReason(record?.reason) ? undefined : record?.reason;
+  const reason = path.startsWith('/memfd:') ? 'Memfd' : recordedReason;
   if (reason !== undefined) file.reason = reason;
   if (record?.foreignRoot === true) file.foreignRoot = true;
   if (callRecord !== undefined) Object.assign(file, toKnownCall(callRecord, records, exec.policies));
@@ -162,17 +165,6 @@ function toFileState(exec: ExecQuery, stateRecord: ViolationRecord | undefined):
   return state;
 }
 
-function toReason(
-  path: string,
-  record: ViolationRecord | undefined,
-  { isCallGiven }: { readonly isCallGiven: boolean },
-): RecordedExec['reason'] {
-  if (path.startsWith('/memfd:')) return 'Memfd';
-  // The user has named a caller or a command. The recorded reason `Caller` or `Command` then does not carry over,
-  // because it holds only for the caller and the arguments that the violation recorded.
-  if (isCallGiven && isConditionReason(record?.reason)) return undefined;
-  return record?.reason;
-}
 
 /** Returns the caller and the arguments of a violation. Missing arguments are taken from another policy's record. */
 function toKnownCall(

@@ -10,30 +10,30 @@ export type Engine = 'docker' | 'podman';
 /** Matches what Docker and Podman print if they have no image of a name, or if no image can have that name. */
 const NO_SUCH_IMAGE = /no such (?:image|object)|image not known|invalid reference format/i;
 
-export type EngineLookup =
-  | { readonly outcome: 'found' | 'absent' }
-  | { readonly outcome: 'notInstalled' | 'failed'; readonly problem: string };
+/** Says why an engine could not be asked for an image. */
+export interface EngineProblem {
+  readonly engine: Engine;
+  readonly isInstalled: boolean;
+  readonly problem: string;
+}
 
-/** Asks Docker or Podman whether it has an image locally. If the engine gives no answer, `problem` says why. */
-export function lookUpEngineImage(engine: Engine, image: string): EngineLookup {
+/** Asks Docker or Podman whether it has an image locally. */
+export function lookUpEngineImage(engine: Engine, image: string): 'found' | 'absent' | EngineProblem {
   const { status, signal, stderr, error } = spawnSync(engine, ['image', 'inspect', '--', image], {
     stdio: ['ignore', 'ignore', 'pipe'],
     encoding: 'utf8',
     timeout: INSPECT_TIMEOUT_MS,
   });
-  if (status === 0) return { outcome: 'found' };
+  if (status === 0) return 'found';
   const { code, message }: Partial<NodeJS.ErrnoException> = error ?? {};
   if (code === 'ENOENT')
-    return { outcome: 'notInstalled', problem: `the command ${engine} is not installed` };
-  if (code === 'ETIMEDOUT')
-    return {
-      outcome: 'failed',
-      problem: `${engine} did not answer within ${INSPECT_TIMEOUT_MS / 1_000} seconds`,
-    };
+    return { engine, isInstalled: false, problem: `the command ${engine} is not installed` };
+  const failed = (problem: string) => ({ engine, isInstalled: true, problem });
+  if (code === 'ETIMEDOUT') return failed(`${engine} did not answer within ${INSPECT_TIMEOUT_MS / 1_000} seconds`);
   const reason = message ?? stderr.trim().replaceAll(/\s+/g, ' ');
-  if (NO_SUCH_IMAGE.test(reason)) return { outcome: 'absent' };
+  if (NO_SUCH_IMAGE.test(reason)) return 'absent';
   const ending = signal ?? `exit code ${status}`;
-  return { outcome: 'failed', problem: `${engine} could not be asked for the image: ${reason || ending}` };
+  return failed(`${engine} could not be asked for the image: ${reason || ending}`);
 }
 
 /**

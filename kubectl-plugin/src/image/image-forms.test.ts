@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import { chmodSync, linkSync, mkdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { runCapped } from '../testing/capped-plugin.ts';
 import { createTestDirectory, PROGRAM, withImage } from '../testing/image-example.ts';
 import { listExecutables } from './executables.ts';
@@ -220,8 +220,7 @@ describe('limits', { timeout: 120_000 }, () => {
   });
 
   it('include the temporary file', () => {
-    const scratch = createScratchFile(2 ** -20);
-    onTestFinished(() => scratch.close());
+    using scratch = createScratchFile(2 ** -20);
     scratch.append(Buffer.alloc(1_024));
     expect(() => scratch.append(Buffer.alloc(1))).toThrow('the temporary file exceeds the limit');
   });

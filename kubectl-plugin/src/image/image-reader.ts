@@ -16,7 +16,7 @@ import {
   openArchive,
   openArchiveStream,
 } from './archive.ts';
-import { type Engine, lookUpEngineImage, saveEngineImage } from './engine.ts';
+import { type Engine, lookUpEngineImage, saveEngineImage, type EngineProblem } from './engine.ts';
 import { type Directory, walk } from './file-tree.ts';
 import { type ImageOptions, NODE_PLATFORMS } from './image-options.ts';
 import { applyLayer, createEmptyTree, type Tree } from './layer.ts';
@@ -73,9 +73,8 @@ export async function withImageReader<Result>(
   { note, screen }: Pick<Terminal, 'note' | 'screen'>,
   use: (reader: ImageReader) => Promise<Result>,
 ): Promise<Result> {
-  const scratch = createScratchFile();
+  using scratch = createScratchFile();
   const warn = (message: string) => note(escapeUnprintable(`warning: ${message}`));
-  try {
     const archives = await openArchives(options, scratch);
     const unused = new Set(archives.keys());
     const searched = new Set<string>();
@@ -89,11 +88,7 @@ export async function withImageReader<Result>(
         memoize(async (name: string) => await openArchiveStream(saveEngineImage(engine, name), scratch)),
       ),
     };
-    const find = async (
-      name: string,
-      platform: string | undefined,
-      extent: 'first' | 'all',
-    ): Promise<Images> => {
+    const find = async (name: string, platform: string | undefined, extent: 'first' | 'all') => {
       const useImage: UseImage = async (variants, reference) => {
         const [first, ...others] = selectVariants(
           variants,
@@ -124,9 +119,6 @@ export async function withImageReader<Result>(
     for (const path of searched.size > 0 ? unused : [])
       warn(`no image was read from ${path}; to use it for an image of another name, pass IMAGE=${path}`);
     return result;
-  } finally {
-    scratch.close();
-  }
 }
 
 async function withName<Result>(name: string, reading: Promise<Result>): Promise<Result> {
@@ -178,7 +170,7 @@ interface Search {
 
 async function findInSources(name: string, search: Search, use: UseImage): Promise<Images> {
   const { sources } = search.options;
-  const unanswered: { engine: Engine; isInstalled: boolean; problem: string }[] = [];
+  const unanswered: EngineProblem[] = [];
   for (const source of sources) {
     if (source === 'registry') {
       return await findInRegistry(name, search, use).catch((error: unknown) => {
@@ -195,12 +187,11 @@ async function findInSources(name: string, search: Search, use: UseImage): Promi
       return await use(await variants(), reference);
     }
     const lookup = lookUpEngineImage(source, name);
-    if (lookup.outcome === 'found') {
+    if (lookup === 'found') {
       const { variants } = selectImage(await search.openEngineImage(source)(name), name);
       return await use(await variants(), name);
     }
-    if ('problem' in lookup)
-      unanswered.push({ engine: source, isInstalled: lookup.outcome === 'failed', problem: lookup.problem });
+    if (lookup !== 'absent') unanswered.push(lookup);
   }
   const searched = sources.filter((source) => !unanswered.some(({ engine }) => engine === source));
   const causes = unanswered.map(({ problem }) => problem);

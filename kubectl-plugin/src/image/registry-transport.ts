@@ -42,12 +42,11 @@ export interface RegistryResponse extends Dispatcher.ResponseData {
 }
 
 /** An HTTP client for one registry, its token service, and the storage to which it redirects. */
-export interface RegistryTransport {
+export interface RegistryTransport extends AsyncDisposable {
   /**
    * Sends a request, follows redirects and retries transient failures. Throws a PluginError if there is no response.
    */
   send(url: URL, options: RegistryRequest): Promise<RegistryResponse>;
-  close(): Promise<void>;
 }
 
 /** Thrown if a server does not answer the TLS handshake with TLS, for example because it serves plain HTTP. */
@@ -68,17 +67,13 @@ export async function createRegistryTransport(
   const tls = await readTlsOptions(registry, authorityFiles, environment);
   /** The connection pool for each proxy URL. The key is undefined for direct connections. */
   const dispatchers = new Map<string | undefined, Dispatcher>();
-
-  function dispatcherFor(url: URL): Dispatcher {
-    const proxy = proxyFromEnvironment(url.href, environment);
-    return dispatchers.getOrInsertComputed(proxy, () => createDispatcher(proxy, tls));
-  }
-
   return {
     async send(first, options) {
       let url = first;
       for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
-        const response = await sendWithRetries(url, dispatcherFor(url), options);
+        const proxy = proxyFromEnvironment(url.href, environment);
+        const dispatcher = dispatchers.getOrInsertComputed(proxy, () => createDispatcher(proxy, tls));
+        const response = await sendWithRetries(url, dispatcher, options);
         const { location } = response.headers;
         const isRedirect = Math.floor(response.statusCode / 100) === 3 && typeof location === 'string';
         if (!isRedirect || options.form) return { ...response, url };
@@ -87,7 +82,7 @@ export async function createRegistryTransport(
       }
       throw new PluginError(`${first.host} redirects more than ${MAX_REDIRECTS} times`);
     },
-    async close() {
+    async [Symbol.asyncDispose]() {
       for (const dispatcher of dispatchers.values()) await dispatcher.destroy();
     },
   };
@@ -160,14 +155,10 @@ async function readTlsOptions(
 
 function toConnectionError({ host }: URL, cause: NodeJS.ErrnoException): PluginError {
   const { code = '', message } = cause;
-  if (NOT_TLS.test(code))
-    return new NotTlsError(
-      `${host} does not use TLS`,
-      `to connect without encryption, pass --plain-http ${host}`,
-      {
-        cause,
-      },
-    );
+  if (NOT_TLS.test(code)) {
+    const remedy = `to connect without encryption, pass --plain-http ${host}`;
+    return new NotTlsError(`${host} does not use TLS`, remedy, { cause });
+  }
   if (/CERT_|SELF_SIGNED|UNABLE_TO_/.test(code)) {
     const remedy = `pass --registry-ca FILE, or store the CA as ~/.docker/certs.d/${host}/ca.crt`;
     return new UntrustedError(`the certificate of ${host} is not trusted (${message})`, remedy, { cause });

@@ -51,8 +51,7 @@ export async function withRegistryImage<Result>(
   use: (variants: readonly ImageVariant[]) => Promise<Result>,
 ): Promise<Result> {
   const { registry, tag, digest } = reference;
-  const transport = await createRegistryTransport(registry, options.authorityFiles, options.environment);
-  try {
+  await using transport = await createRegistryTransport(registry, options.authorityFiles, options.environment);
     const client = new RepositoryClient(reference, transport, options);
     const store = (kind: ContentKind, name: string) => client.download(kind, name);
     const manifest =
@@ -60,9 +59,6 @@ export async function withRegistryImage<Result>(
         ? store('manifests', tag)
         : verify(store('manifests', parseDigest(digest)), 'the manifest', { digest });
     return await use(await listVariants(store, await readJson(manifest, `the response of ${registry}`)));
-  } finally {
-    await transport.close();
-  }
 }
 
 /**

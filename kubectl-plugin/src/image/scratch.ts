@@ -12,11 +12,10 @@ const MAX_GIB = 64;
  * A temporary file that keeps data out of memory. It is unlinked at once, so nothing remains even if the process
  * crashes.
  */
-export interface ScratchFile {
+export interface ScratchFile extends Disposable {
   /** Appends bytes and returns their offset. Throws a PluginError if the size limit is reached or the disk is full. */
   append(bytes: Buffer): number;
   read(offset: number, length: number): Buffer;
-  close(): void;
 }
 
 export function createScratchFile(maxGib = MAX_GIB): ScratchFile {
@@ -44,6 +43,6 @@ export function createScratchFile(maxGib = MAX_GIB): ScratchFile {
       const bytes = Buffer.allocUnsafe(length);
       return bytes.subarray(0, readSync(file, bytes, 0, length, offset));
     },
-    close: () => closeSync(file),
+    [Symbol.dispose]: () => closeSync(file),
   };
 }

@@ -5,6 +5,7 @@ import { reachesInto, type PathPattern } from '@runtime-enforcer/api/paths/path-
 import { isBroad, suggestPatterns } from '@runtime-enforcer/api/paths/pattern-suggestion';
 import { WORLD_WRITABLE } from '@runtime-enforcer/api/paths/world-writable';
 import { isObject } from '@runtime-enforcer/api/schema/validators';
+import { recordOf } from '../base/kube-types.ts';
 
 export interface ReviewedPattern {
   readonly containerName: string;
@@ -31,7 +32,7 @@ export function reviewPatterns(rules: RulesByContainer, podSpec?: unknown): read
       containerName,
       pattern,
       broad: isBroad(pattern),
-      writable: writableDirectories(pattern, asObject(podSpec), containerName),
+      writable: writableDirectories(pattern, recordOf(podSpec), containerName),
     });
     return [
       ...(executables.allowedPatterns ?? []).map(review),
@@ -69,14 +70,11 @@ function writableDirectories(pattern: PathPattern, pod: Json, containerName: str
 }
 
 function canWriteRoot(pod: Json, container: Json): boolean {
-  const context = { ...asObject(pod['securityContext']), ...asObject(container['securityContext']) };
+  const context = { ...recordOf(pod['securityContext']), ...recordOf(container['securityContext']) };
   const { readOnlyRootFilesystem, runAsNonRoot, runAsUser = 0 } = context;
   return readOnlyRootFilesystem !== true && runAsNonRoot !== true && runAsUser === 0;
 }
 
-function asObject(json: unknown): Json {
-  return isObject(json) ? json : {};
-}
 
 function objectsIn(json: unknown): Json[] {
   return Array.isArray(json) ? json.filter(isObject) : [];

@@ -49,17 +49,16 @@ function describeNode({ executablePath, commands, interpreter, keepsRunning }: P
 
 /** Describes the effect that `--restrict` would have on a container. Empty if learning has recorded no callers. */
 export function restrictionNotes(container: ContainerConditions): readonly string[] {
-  if (!hasTree(container)) return [];
+  const { startUp, probes, application } = container.tree;
+  if ([startUp, probes, application].every((nodes) => nodes.length === 0)) return [];
+  const closed = describeClosed(container);
   return [
-    ...closingNotes(container),
+    ...(closed === undefined ? [] : [`With --restrict, ${closed}.`]),
     ...describeInterpreters(container),
     ...conditionWarnings(container).map((warning) => `  with --restrict: ${warning}`),
   ];
 }
 
-function hasTree({ tree }: ContainerConditions): boolean {
-  return [tree.startUp, tree.probes, tree.application].some((nodes) => nodes.length > 0);
-}
 
 /** Returns the paths of the programs that the given programs start, directly or indirectly. */
 export function descendantsOf(nodes: readonly ProgramNode[]): readonly string[] {
@@ -69,7 +68,3 @@ export function descendantsOf(nodes: readonly ProgramNode[]): readonly string[] 
   ]);
 }
 
-function closingNotes(container: ContainerConditions): readonly string[] {
-  const closed = describeClosed(container);
-  return closed === undefined ? [] : [`With --restrict, ${closed}.`];
-}

@@ -4,6 +4,7 @@ import { type Directory, type FileNode, walk } from '../../image/file-tree.ts';
 import type { Effect, Invocation, Launch } from './effect.ts';
 import { expandGlob, type FoundFile, readFiles, type Scope, searchPath } from './file-search.ts';
 import { SUBCOMMANDS } from './program-names.ts';
+import { STARTABLE_FORMATS } from '../../image/executables.ts';
 
 const MAX_CONFIGURATION_FILES = 256;
 const COMMAND_SETTING = /^[\s-]*(?:command|cmd|exec\w*|run)\s*[=:]/i;
@@ -22,9 +23,7 @@ const binariesOf = oncePerObject((root: Directory) => {
  * files often have it too.
  */
 function isStartable(node: FileNode | undefined): boolean {
-  return (
-    node?.kind === 'file' && node.hasExecuteBit && (node.format === 'program' || node.format === 'script')
-  );
+  return node?.kind === 'file' && node.hasExecuteBit && STARTABLE_FORMATS.includes(node.format);
 }
 
 /**

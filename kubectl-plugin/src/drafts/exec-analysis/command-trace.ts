@@ -75,6 +75,8 @@ interface Call extends Caller {
 
 /** Follows the entrypoint, a probe or a hook of a container, and collects the files that it would execute. */
 export class CommandTrace implements Tracer {
+  /** The command to follow: `entrypoint`, or the field of a probe or hook such as `livenessProbe`. */
+  readonly origin: string;
   readonly root: Directory;
   readonly branches: Tracer['branches'];
   /**
@@ -93,7 +95,6 @@ export class CommandTrace implements Tracer {
   /** The reason why the container's command itself cannot start, for example because its program is missing. */
   failure: Gap | undefined;
   readonly #view: ContainerView;
-  readonly #origin: string;
   readonly #command: readonly string[];
   readonly #files: Workspace;
   /** The paths of the shell scripts that are being followed, outermost first. They are used to limit recursion. */
@@ -102,11 +103,8 @@ export class CommandTrace implements Tracer {
   readonly #counts = { depth: 0, nesting: 0, steps: 0 };
   #caller: string;
 
-  /**
-   * @param origin selects the command to follow: `entrypoint`, or the field of a probe or hook such as `livenessProbe`
-   */
   constructor(view: ContainerView, origin: string, files: Workspace, branches: Tracer['branches']) {
-    [this.#view, this.#origin, this.#files] = [view, origin, files];
+    [this.#view, this.origin, this.#files] = [view, origin, files];
     this.#command = view.commands.get(origin) ?? [];
     this.#caller = origin === 'entrypoint' ? FIRST_PROGRAM : RUNTIME;
     this.root = files.root;
@@ -116,7 +114,7 @@ export class CommandTrace implements Tracer {
   /** Follows the command, and fills in the public fields. Throws a PluginError if a script is nested too deeply. */
   run(): this {
     if ((this.#command[0] ?? '') === '')
-      this.failure = { place: this.#origin, message: 'neither the image nor the container has a command' };
+      this.failure = { place: this.origin, message: 'neither the image nor the container has a command' };
     const { variables } = this.#view;
     this.start([this.#command], { variables, place: '', isCertain: true, isExact: true });
     if (this.#counts.steps > LIMITS.stepsWithRepeats)
@@ -125,11 +123,11 @@ export class CommandTrace implements Tracer {
   }
 
   warn(place: string, message: string): void {
-    this.gaps.push({ place: place || this.#origin, message });
+    this.gaps.push({ place: place || this.origin, message });
   }
 
   write(scope: Scope, file: string, place: string): void {
-    this.#files.write(scope, file, place || this.#origin);
+    this.#files.write(scope, file, place || this.origin);
   }
 
   takeStep(): boolean {
@@ -140,7 +138,7 @@ export class CommandTrace implements Tracer {
     if (++this.#counts.nesting > LIMITS.nesting)
       throw new PluginError(
         escapeUnprintable(
-          `${file || this.#origin}: the script is nested more than ${LIMITS.nesting} levels deep`,
+          `${file || this.origin}: the script is nested more than ${LIMITS.nesting} levels deep`,
         ),
         'learn the policy of this container, or write it by hand',
       );
@@ -262,7 +260,7 @@ export class CommandTrace implements Tracer {
       ? 'has no execute bit'
       : 'is not an executable of the image';
     const gap = {
-      place: place || this.#origin,
+      place: place || this.origin,
       message: `${quote(name)} ${problem}`,
       paths: candidates.map(({ path }) => path),
     };
@@ -298,7 +296,7 @@ export class CommandTrace implements Tracer {
    */
   #followArguments(invocation: Invocation, script: string | undefined, call: Call): boolean {
     const { name, args, file } = invocation;
-    const place = call.place || this.#origin;
+    const place = call.place || this.origin;
     if (name === 'busybox' && args[0] !== name)
       return this.#followArguments({ ...invocation, name: args[0] ?? '', args: args.slice(1) }, script, call);
     if (namesPosixShell(name)) {
@@ -326,7 +324,7 @@ export class CommandTrace implements Tracer {
   #apply(effect: Effect, call: Call): void {
     const place = effect.place ?? call.place;
     if (!('words' in effect)) {
-      this.gaps.push({ ...effect, place: place || this.#origin });
+      this.gaps.push({ ...effect, place: place || this.origin });
       return;
     }
     const { words, certainty, variables = [] } = effect;

@@ -71,12 +71,12 @@ export function findStarts(view: ContainerView): Starts {
   // Programs are collected from all branches of the scripts, so that a wrongly predicted condition cannot drop a
   // program from the allow-list. If that pass has warnings, they are replaced by those of a second pass, which skips
   // the branches that are known to be unreachable.
-  const reachable = all.some(([, { gaps }]) => gaps.length > 0) ? traceCommands(view, 'reachable') : [];
-  const gaps = reachable.flatMap(([, trace]) => trace.gaps);
+  const reachable = all.some(({ gaps }) => gaps.length > 0) ? traceCommands(view, 'reachable') : [];
+  const gaps = reachable.flatMap((trace) => trace.gaps);
   const starts = new Map<ExecutablePath, Start>();
   const interpreters = new Map<ExecutablePath, Start>();
-  for (const [index, [origin, { execs }]] of all.entries()) {
-    for (const [file, exec] of new Map([...(reachable[index]?.[1].execs ?? []), ...execs])) {
+  for (const [index, { origin, execs }] of all.entries()) {
+    for (const [file, exec] of new Map([...(reachable[index]?.execs ?? []), ...execs])) {
       const mount = findMount(view.mounts, file);
       const change = mount === undefined ? exec.change : undefined;
       const found = exec.isInterpreter && mount === undefined && change === undefined ? interpreters : starts;
@@ -100,25 +100,22 @@ export function findStarts(view: ContainerView): Starts {
   return {
     starts: [...starts.values()].sort((one, other) => compareText(one.path, other.path)),
     interpreters: [...interpreters.values()],
-    calls: all.flatMap(([origin, { calls }], index) =>
-      Array.from(new Map([...(reachable[index]?.[1].calls ?? []), ...calls]).values()).flatMap((call) => {
+    calls: all.flatMap(({ origin, calls }, index) =>
+      Array.from(new Map([...(reachable[index]?.calls ?? []), ...calls]).values()).flatMap((call) => {
         const path = toPolicyPath(call.path);
         return path === undefined
           ? []
           : { ...call, path, caller: toPolicyPath(call.caller) ?? call.caller, origin };
       }),
     ),
-    failures: all.flatMap(([, { failure }]) => failure ?? []),
+    failures: all.flatMap(({ failure }) => failure ?? []),
     gaps: [...new Map(gaps.map((gap) => [formatGap(gap), gap])).values()],
-    absent: new Set(all.flatMap(([, { absent }]) => [...absent])),
+    absent: new Set(all.flatMap(({ absent }) => [...absent])),
   };
 }
 
 /** Follows each command of a container. All share one file system, so probes and hooks see the entrypoint's changes. */
 function traceCommands(view: ContainerView, branches: Tracer['branches']) {
   const files = new Workspace(view.root);
-  return Array.from(
-    view.commands.keys(),
-    (origin) => [origin, new CommandTrace(view, origin, files, branches).run()] as const,
-  );
+  return Array.from(view.commands.keys(), (origin) => new CommandTrace(view, origin, files, branches).run());
 }
