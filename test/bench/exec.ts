@@ -2,7 +2,6 @@ import { execFileSync } from 'node:child_process';
 import { debianRoot } from '../../tools/host/debian-root.ts';
 import type { PayloadItem } from '../harness/vm/guest-initramfs.ts';
 import { KERNEL_SERIES } from '../harness/vm/kernel-series.ts';
-import { printProgress } from '../../tools/host/progress.ts';
 import type { Measured } from './figure.ts';
 import { measureInGuest } from './guest-run.ts';
 
@@ -29,10 +28,7 @@ export async function benchMappings(report: (measured: Measured) => void): Promi
     'zlib1g',
     'libffi8',
   ];
-  const root = await debianRoot(
-    { kind: 'bench-python', title: 'Python', suite: 'trixie', packages },
-    printProgress,
-  );
+  const root = await debianRoot({ kind: 'bench-python', title: 'Python', suite: 'trixie', packages });
   const source = execFileSync('tar', ['-C', root, '--exclude=gconv', '--exclude=share', '-c', 'usr'], {
     maxBuffer: 128 << 20,
   });

@@ -4,7 +4,7 @@ import { mkdir, readdir, rename, rm, stat, utimes } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { withFileLock } from './file-lock.ts';
-import type { Progress } from './progress.ts';
+import { type Progress, printProgress } from './progress.ts';
 
 const KEY_CHARACTERS = 16;
 /** The number of versions of each asset that the cache keeps, because another checkout may still use an older one. */
@@ -53,7 +53,7 @@ export async function fileDigest(path: string): Promise<string> {
  *
  * @throws the error of `make`, after removing the partial result
  */
-export async function cachedAsset(asset: Asset, progress: Progress): Promise<string> {
+export async function cachedAsset(asset: Asset, progress: Progress = printProgress): Promise<string> {
   const root = cacheDirectory();
   const directory = join(root, `${asset.kind}-${asset.key}`);
   if (await isUsable(directory)) return directory;

@@ -3,7 +3,7 @@ import { basename, join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from './cache.ts';
 import { goInstall } from './go-install.ts';
 import { runHostCommand } from './host-command.ts';
-import type { Progress } from './progress.ts';
+import { printProgress } from './progress.ts';
 
 const CREATE = [
   'micromamba',
@@ -22,11 +22,7 @@ const CREATE = [
  * @param command the program's Go package. Its last path element must also be the package's name in conda-forge.
  * @param version the version, without a leading `v`
  */
-export async function packagedGoProgram(
-  command: string,
-  version: string,
-  progress: Progress,
-): Promise<string> {
+export async function packagedGoProgram(command: string, version: string): Promise<string> {
   const program = basename(command);
   const asset: Asset = {
     kind: `packaged-${program}`,
@@ -35,10 +31,10 @@ export async function packagedGoProgram(
     make: async (directory) => await unpackCondaProgram(`${program}=${version}`, program, directory),
   };
   try {
-    return join(await cachedAsset(asset, progress), program);
+    return join(await cachedAsset(asset), program);
   } catch (error) {
-    progress(`${program} is not available from conda-forge; using its source: ${String(error)}`);
-    return await goInstall(command, `v${version}`, progress);
+    printProgress(`${program} is not available from conda-forge; using its source: ${String(error)}`);
+    return await goInstall(command, `v${version}`);
   }
 }
 
@@ -46,7 +42,7 @@ export async function packagedGoProgram(
  * Installs a conda-forge package, such as `zsh=5`, with its dependencies, and returns the environment's directory. The
  * cache moves that directory after the installation, so this suits only packages that still work after a move.
  */
-export async function condaEnvironment(spec: string, progress: Progress): Promise<string> {
+export async function condaEnvironment(spec: string): Promise<string> {
   const asset: Asset = {
     kind: `conda-${spec.replace(/=.*/, '')}`,
     key: contentKey([spec]),
@@ -55,7 +51,7 @@ export async function condaEnvironment(spec: string, progress: Progress): Promis
       await runHostCommand([...CREATE, '--prefix', join(directory, 'environment'), spec]);
     },
   };
-  return join(await cachedAsset(asset, progress), 'environment');
+  return join(await cachedAsset(asset), 'environment');
 }
 
 /**

@@ -2,7 +2,6 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from './cache.ts';
 import { openPrivateApt } from './debian.ts';
-import type { Progress } from './progress.ts';
 
 const RECIPE = '1';
 
@@ -21,10 +20,13 @@ export interface DebianRoot {
 }
 
 /** Unpacks Debian packages into the cache without running their scripts, and returns the directory of their files. */
-export async function debianRoot(
-  { kind, title, suite, packages, architecture }: DebianRoot,
-  progress: Progress,
-): Promise<string> {
+export async function debianRoot({
+  kind,
+  title,
+  suite,
+  packages,
+  architecture,
+}: DebianRoot): Promise<string> {
   const asset: Asset = {
     kind,
     key: contentKey([RECIPE, suite, ...packages]),
@@ -35,5 +37,5 @@ export async function debianRoot(
       await rm(apt, { recursive: true });
     },
   };
-  return join(await cachedAsset(asset, progress), 'root');
+  return join(await cachedAsset(asset), 'root');
 }

@@ -1,7 +1,6 @@
 import { basename, join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from './cache.ts';
 import { runHostCommand } from './host-command.ts';
-import type { Progress } from './progress.ts';
 import { GO_BUILD_ENVIRONMENT } from './go-build.ts';
 import { goToolchain } from './go-toolchain.ts';
 
@@ -9,14 +8,14 @@ import { goToolchain } from './go-toolchain.ts';
 const NEED_CGO = new Set(['runc']);
 
 /** Builds a command of a public Go module, once per machine, and returns its path. */
-export async function goInstall(command: string, version: string, progress: Progress): Promise<string> {
+export async function goInstall(command: string, version: string): Promise<string> {
   const program = basename(command);
   const asset: Asset = {
     kind: program,
     key: contentKey([command, version]),
     title: `${program} ${version} (from source)`,
     make: async (directory) => {
-      const go = await goToolchain(progress);
+      const go = await goToolchain();
       const env = {
         ...GO_BUILD_ENVIRONMENT,
         GOBIN: directory,
@@ -25,5 +24,5 @@ export async function goInstall(command: string, version: string, progress: Prog
       await runHostCommand([go, 'install', `${command}@${version}`], { env });
     },
   };
-  return join(await cachedAsset(asset, progress), program);
+  return join(await cachedAsset(asset), program);
 }

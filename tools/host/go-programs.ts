@@ -1,6 +1,5 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Progress } from './progress.ts';
 import { goBuild, goModule } from './go-build.ts';
 import { goToolchain } from './go-toolchain.ts';
 
@@ -22,9 +21,8 @@ export interface GoPrograms {
 export async function buildGoPrograms(
   { module, version, programs, kind }: GoPrograms,
   directory: string,
-  progress: Progress,
 ): Promise<void> {
-  const go = await goToolchain(progress);
+  const go = await goToolchain();
   const source = join(directory, 'source');
   await mkdir(source);
   const { Go: language } = await goModule(go, `${module}@v${version}`, source);

@@ -1,6 +1,5 @@
 import { delimiter, join } from 'node:path';
 import { runHostCommand } from './host-command.ts';
-import type { Progress } from './progress.ts';
 import { debianRoot } from './debian-root.ts';
 
 const DEBIAN_GO = {
@@ -19,13 +18,13 @@ const USUAL_PLACES = ['/usr/local/go/bin', '/usr/lib/go/bin'];
  * Returns the path of a `go` program that can build any module. That is the machine's own Go if it is version 1.21 or
  * later, and otherwise Debian's Go, unpacked into the cache. If a module needs a newer version, Go downloads it.
  */
-export async function goToolchain(progress: Progress): Promise<string> {
+export async function goToolchain(): Promise<string> {
   for (const directory of [...(process.env['PATH'] ?? '').split(delimiter), ...USUAL_PLACES]) {
     const program = join(directory, 'go');
     const minor = goMinorVersion(await runHostCommand([program, 'version']).catch(() => ''));
     if (minor !== undefined && minor >= OLDEST_MINOR) return program;
   }
-  return join(await debianRoot(DEBIAN_GO, progress), DEBIAN_GO_PROGRAM);
+  return join(await debianRoot(DEBIAN_GO), DEBIAN_GO_PROGRAM);
 }
 
 /** Returns the minor version in the output of `go version`, such as 26 for `go version go1.26.8 linux/amd64`. */

@@ -24,7 +24,7 @@ export interface ChartOptions extends PushOptions {
  * Returns the Helm program to run. The pinned Helm runs only on x86-64, so other hosts must have `helm` on their PATH.
  */
 export async function findHelm(): Promise<string> {
-  if (process.arch === 'x64') return await helmBinary(printProgress);
+  if (process.arch === 'x64') return await helmBinary();
   await runHostCommand(['helm', 'version']).catch((cause: unknown) => {
     throw new Error(`on ${process.arch}, a release needs helm on PATH`, { cause });
   });

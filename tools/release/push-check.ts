@@ -38,7 +38,11 @@ export async function checkPush(
   const { host } = registry;
   const login = await findLogin(registry, environment);
   const { SSL_CERT_FILE } = environment;
-  await using transport = await createRegistryTransport(host, SSL_CERT_FILE ? [SSL_CERT_FILE] : [], environment);
+  await using transport = await createRegistryTransport(
+    host,
+    SSL_CERT_FILE ? [SSL_CERT_FILE] : [],
+    environment,
+  );
   const refusals: Refusal[] = [];
   try {
     for (const name of names) {

@@ -168,7 +168,6 @@ function nodeEffectOf({ unchecked }: ExecQuery, problem: EnforcementProblem | un
   return kind === 'overrideMonitor' ? 'onlyReports' : 'enforces';
 }
 
-
 /**
  * Returns the allowed paths that end in the same file name as a path that is not allowed. For example, `/bin/ls` may be
  * a symbolic link to the allowed `/usr/bin/ls`. Returns an empty list if a violation has already shown which file the
@@ -241,7 +240,11 @@ function severityOf(file: RecordedExec, applied: readonly AppliedPolicy[]): numb
   return decision.action === 'protect' ? DENIED : REPORTED;
 }
 
-function outcomeOf(file: RecordedExec, selection: PolicySelection, nodeEffect: NodeEffect): ExecDecision['outcome'] {
+function outcomeOf(
+  file: RecordedExec,
+  selection: PolicySelection,
+  nodeEffect: NodeEffect,
+): ExecDecision['outcome'] {
   const { decision } = decideFile(file, selection.applied);
   if (decision.outcome === 'violation') {
     if (nodeEffect === 'checksNothing') return 'unenforced';

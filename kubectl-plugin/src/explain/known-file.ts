@@ -165,7 +165,6 @@ function toFileState(exec: ExecQuery, stateRecord: ViolationRecord | undefined):
   return state;
 }
 
-
 /** Returns the caller and the arguments of a violation. Missing arguments are taken from another policy's record. */
 function toKnownCall(
   callRecord: ViolationRecord,

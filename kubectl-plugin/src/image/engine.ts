@@ -29,7 +29,8 @@ export function lookUpEngineImage(engine: Engine, image: string): 'found' | 'abs
   if (code === 'ENOENT')
     return { engine, isInstalled: false, problem: `the command ${engine} is not installed` };
   const failed = (problem: string) => ({ engine, isInstalled: true, problem });
-  if (code === 'ETIMEDOUT') return failed(`${engine} did not answer within ${INSPECT_TIMEOUT_MS / 1_000} seconds`);
+  if (code === 'ETIMEDOUT')
+    return failed(`${engine} did not answer within ${INSPECT_TIMEOUT_MS / 1_000} seconds`);
   const reason = message ?? stderr.trim().replaceAll(/\s+/g, ' ');
   if (NO_SUCH_IMAGE.test(reason)) return 'absent';
   const ending = signal ?? `exit code ${status}`;

@@ -75,50 +75,50 @@ export async function withImageReader<Result>(
 ): Promise<Result> {
   using scratch = createScratchFile();
   const warn = (message: string) => note(escapeUnprintable(`warning: ${message}`));
-    const archives = await openArchives(options, scratch);
-    const unused = new Set(archives.keys());
-    const searched = new Set<string>();
-    const unpack = createUnpacker(scratch);
-    const search: Search = {
-      options,
-      warn,
-      // An image can be read again for another platform, but an archive that is a pipe can be opened only once.
-      openFile: memoize(async (path: string) => await openArchive(path, scratch)),
-      openEngineImage: memoize((engine: Engine) =>
-        memoize(async (name: string) => await openArchiveStream(saveEngineImage(engine, name), scratch)),
-      ),
+  const archives = await openArchives(options, scratch);
+  const unused = new Set(archives.keys());
+  const searched = new Set<string>();
+  const unpack = createUnpacker(scratch);
+  const search: Search = {
+    options,
+    warn,
+    // An image can be read again for another platform, but an archive that is a pipe can be opened only once.
+    openFile: memoize(async (path: string) => await openArchive(path, scratch)),
+    openEngineImage: memoize((engine: Engine) =>
+      memoize(async (name: string) => await openArchiveStream(saveEngineImage(engine, name), scratch)),
+    ),
+  };
+  const find = async (name: string, platform: string | undefined, extent: 'first' | 'all') => {
+    const useImage: UseImage = async (variants, reference) => {
+      const [first, ...others] = selectVariants(
+        variants,
+        platform === undefined ? NODE_PLATFORMS : [platform],
+      );
+      const images: [Image, ...Image[]] = [await unpack(first, reference)];
+      for (const variant of extent === 'all' ? others : []) images.push(await unpack(variant, reference));
+      for (const { root } of images) screen?.keepWhole(Array.from(walk(root), ([path]) => path));
+      return images;
     };
-    const find = async (name: string, platform: string | undefined, extent: 'first' | 'all') => {
-      const useImage: UseImage = async (variants, reference) => {
-        const [first, ...others] = selectVariants(
-          variants,
-          platform === undefined ? NODE_PLATFORMS : [platform],
-        );
-        const images: [Image, ...Image[]] = [await unpack(first, reference)];
-        for (const variant of extent === 'all' ? others : []) images.push(await unpack(variant, reference));
-        for (const { root } of images) screen?.keepWhole(Array.from(walk(root), ([path]) => path));
-        return images;
-      };
-      for (const [path, archived] of archives) {
-        const image = findArchived(archived, name);
-        if (image === undefined) continue;
-        unused.delete(path);
-        return await useImage(await image.variants(), name);
-      }
-      searched.add(name);
-      return await findInSources(name, search, useImage);
-    };
-    const readerFor = memoize((platform: string | undefined) =>
-      memoize(async (name: string) => (await withName(name, find(name, platform, 'first')))[0]),
-    );
-    const result = await use({
-      read: async (name, podPlatform) => await readerFor(options.platform ?? podPlatform)(name),
-      readAll: async (name) => await withName(name, find(name, options.platform, 'all')),
-      readForAllNodes: memoize(async (name: string) => await withName(name, find(name, undefined, 'all'))),
-    });
-    for (const path of searched.size > 0 ? unused : [])
-      warn(`no image was read from ${path}; to use it for an image of another name, pass IMAGE=${path}`);
-    return result;
+    for (const [path, archived] of archives) {
+      const image = findArchived(archived, name);
+      if (image === undefined) continue;
+      unused.delete(path);
+      return await useImage(await image.variants(), name);
+    }
+    searched.add(name);
+    return await findInSources(name, search, useImage);
+  };
+  const readerFor = memoize((platform: string | undefined) =>
+    memoize(async (name: string) => (await withName(name, find(name, platform, 'first')))[0]),
+  );
+  const result = await use({
+    read: async (name, podPlatform) => await readerFor(options.platform ?? podPlatform)(name),
+    readAll: async (name) => await withName(name, find(name, options.platform, 'all')),
+    readForAllNodes: memoize(async (name: string) => await withName(name, find(name, undefined, 'all'))),
+  });
+  for (const path of searched.size > 0 ? unused : [])
+    warn(`no image was read from ${path}; to use it for an image of another name, pass IMAGE=${path}`);
+  return result;
 }
 
 async function withName<Result>(name: string, reading: Promise<Result>): Promise<Result> {

@@ -51,14 +51,18 @@ export async function withRegistryImage<Result>(
   use: (variants: readonly ImageVariant[]) => Promise<Result>,
 ): Promise<Result> {
   const { registry, tag, digest } = reference;
-  await using transport = await createRegistryTransport(registry, options.authorityFiles, options.environment);
-    const client = new RepositoryClient(reference, transport, options);
-    const store = (kind: ContentKind, name: string) => client.download(kind, name);
-    const manifest =
-      digest === undefined
-        ? store('manifests', tag)
-        : verify(store('manifests', parseDigest(digest)), 'the manifest', { digest });
-    return await use(await listVariants(store, await readJson(manifest, `the response of ${registry}`)));
+  await using transport = await createRegistryTransport(
+    registry,
+    options.authorityFiles,
+    options.environment,
+  );
+  const client = new RepositoryClient(reference, transport, options);
+  const store = (kind: ContentKind, name: string) => client.download(kind, name);
+  const manifest =
+    digest === undefined
+      ? store('manifests', tag)
+      : verify(store('manifests', parseDigest(digest)), 'the manifest', { digest });
+  return await use(await listVariants(store, await readJson(manifest, `the response of ${registry}`)));
 }
 
 /**

@@ -75,7 +75,6 @@ function canWriteRoot(pod: Json, container: Json): boolean {
   return readOnlyRootFilesystem !== true && runAsNonRoot !== true && runAsUser === 0;
 }
 
-
 function objectsIn(json: unknown): Json[] {
   return Array.isArray(json) ? json.filter(isObject) : [];
 }

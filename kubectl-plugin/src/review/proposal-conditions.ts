@@ -59,7 +59,6 @@ export function restrictionNotes(container: ContainerConditions): readonly strin
   ];
 }
 
-
 /** Returns the paths of the programs that the given programs start, directly or indirectly. */
 export function descendantsOf(nodes: readonly ProgramNode[]): readonly string[] {
   return nodes.flatMap(({ children }) => [
@@ -67,4 +66,3 @@ export function descendantsOf(nodes: readonly ProgramNode[]): readonly string[] 
     ...descendantsOf(children),
   ]);
 }
-

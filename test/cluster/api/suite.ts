@@ -3,7 +3,6 @@ import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { etcdBinaries } from '../../harness/control-plane/etcd-binary.ts';
 import { kubernetesBinary } from '../../harness/control-plane/kubernetes-binary.ts';
 
@@ -15,9 +14,9 @@ export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note('more agents and writers, revoked permissions and the debugger run by name: npm test -- api');
   // Built here, with progress output and outside the time limit of a test.
-  await etcdBinaries(printProgress);
-  await helmBinary(printProgress);
-  for (const program of PROGRAMS) await kubernetesBinary(program, printProgress);
+  await etcdBinaries();
+  await helmBinary();
+  for (const program of PROGRAMS) await kubernetesBinary(program);
   return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')], {
     [SCOPE_VARIABLE]: scope,
   });

@@ -8,7 +8,6 @@ import { archiveName } from '../../../tools/release/plugin/krew-manifest.ts';
 import { executableName, platformName, PLATFORMS } from '../../../tools/release/plugin/platform.ts';
 import { goInstall } from '../../../tools/host/go-install.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { NODE_BINARY, REPOSITORY } from '../../../tools/host/repository.ts';
 
 const KREW_VERSION = 'v0.4.3';
@@ -26,7 +25,7 @@ afterAll(async () => await rm(directory, { recursive: true }));
 /** Installs a platform's archive with krew, which verifies its checksum. Returns the path of the plugin. */
 async function installWithKrew(name: string): Promise<string> {
   const platform = PLATFORMS.find((each) => platformName(each) === name) ?? expect.unreachable();
-  const krew = await goInstall('sigs.k8s.io/krew/cmd/krew', KREW_VERSION, printProgress);
+  const krew = await goInstall('sigs.k8s.io/krew/cmd/krew', KREW_VERSION);
   const root = join(directory, name);
   const env = { KREW_ROOT: root, KREW_OS: platform.os, KREW_ARCH: platform.arch, KREW_NO_UPGRADE_CHECK: '1' };
   const archive = join(OUTPUT, archiveName(PRODUCT_VERSION, platform));
@@ -41,11 +40,7 @@ async function installWithKrew(name: string): Promise<string> {
 }
 
 it('has a valid manifest and checksums', async () => {
-  const validator = await goInstall(
-    'sigs.k8s.io/krew/cmd/validate-krew-manifest',
-    KREW_VERSION,
-    printProgress,
-  );
+  const validator = await goInstall('sigs.k8s.io/krew/cmd/validate-krew-manifest', KREW_VERSION);
   await runHostCommand([validator, '-manifest', MANIFEST, '-skip-install']);
   const checked = await runHostCommand(['sha256sum', '--check', 'SHA256SUMS'], { cwd: OUTPUT });
   expect(checked.trimEnd().split('\n')).toHaveLength(PLATFORMS.length);

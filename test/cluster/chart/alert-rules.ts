@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { promtoolBinary } from '../../harness/telemetry/promtool-binary.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART } from '../../../tools/host/repository.ts';
 import type { Samples } from './alert-histories.ts';
 
@@ -78,7 +77,7 @@ export async function runTests(
       testPath,
       JSON.stringify({ rule_files: [rulePath], evaluation_interval: interval, tests }),
     );
-    await runHostCommand([await promtoolBinary(printProgress), 'test', 'rules', testPath]);
+    await runHostCommand([await promtoolBinary(), 'test', 'rules', testPath]);
   } finally {
     await rm(directory, { recursive: true });
   }

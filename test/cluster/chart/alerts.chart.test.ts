@@ -5,7 +5,6 @@ import { describe, expect, it } from 'vitest';
 import { promtoolBinary } from '../../harness/telemetry/promtool-binary.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART, REPOSITORY } from '../../../tools/host/repository.ts';
 import {
   ALERT_CASES,
@@ -57,7 +56,7 @@ function samplesOf({ atMinute }: AlertCase, series: SeriesValues): Samples {
 
 describe('the alerts', () => {
   it('are valid Prometheus rules', async () => {
-    const promtool = await promtoolBinary(printProgress);
+    const promtool = await promtoolBinary();
     expect(
       await runHostCommand([promtool, 'check', 'rules', '--lint=all', '--lint-fatal', ALERTS]),
     ).toContain(`${file.groups.flatMap(({ rules }) => rules).length} rules found`);
@@ -367,7 +366,7 @@ describe('the PrometheusRule', () => {
   it('comes with a warning that names the alerts that cannot fire', async () => {
     const notesWith = async (...values: string[]): Promise<string> => {
       const flags = ['prometheusRule.enabled=true', ...values].map((value) => `--set=monitoring.${value}`);
-      const helm = await helmBinary(printProgress);
+      const helm = await helmBinary();
       const output = await runHostCommand([helm, 'install', 'x', CHART, '--dry-run=client', ...flags]);
       return output.slice(output.lastIndexOf('NOTES:'));
     };

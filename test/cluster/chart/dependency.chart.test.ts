@@ -9,12 +9,11 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART } from '../../../tools/host/repository.ts';
 
 describe.each([3, 4] as const)('Helm %d', (major) => {
   async function render(chart: string): Promise<KubeObject[]> {
-    const helm = await helmBinary(printProgress, major);
+    const helm = await helmBinary(major);
     const text = await runHostCommand([helm, 'template', 'base', chart, '--kube-version', '1.34.0']);
     return parseAllDocuments(text).flatMap((each) => (each.toJS() as KubeObject | null) ?? []);
   }

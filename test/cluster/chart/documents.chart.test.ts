@@ -8,7 +8,6 @@ import { type ControlPlane, startControlPlane } from '../../harness/control-plan
 import { type PluginRunner, createPluginRunner } from '../../harness/plugin/plugin-runner.ts';
 import { type DocumentBlock, documentBlocks, typedCommands } from '../../harness/checks/document-blocks.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
@@ -58,7 +57,7 @@ describe('documented commands', () => {
     reader = await createPluginRunner(plane, 'default');
     await symlink(join(REPOSITORY, 'charts'), join(reader.directory, 'charts'));
     await mkdir(join(reader.directory, 'images/dist'), { recursive: true });
-    await installForeignResources(plane.admin.client, printProgress);
+    await installForeignResources(plane.admin.client);
   });
   afterAll(async () => {
     await reader.stop();

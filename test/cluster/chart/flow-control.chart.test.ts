@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART } from '../../../tools/host/repository.ts';
 import { UNTAGGED_RELEASES } from '../../harness/released/releases.ts';
 import { GENERATED } from '../../harness/chart/component-values.ts';
@@ -41,7 +40,7 @@ beforeAll(async () => {
   plane = await startControlPlane();
   cleanUp.defer(() => plane.stop());
   await plane.serviceAccount(NAME, 'default');
-  await installForeignResources(plane.admin.client, printProgress);
+  await installForeignResources(plane.admin.client);
   cleanUp.use(await enforceGkeRule(plane.admin.client));
 });
 afterAll(() => cleanUp.disposeAsync());

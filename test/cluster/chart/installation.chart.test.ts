@@ -12,7 +12,6 @@ import {
 } from '../../harness/control-plane/kubernetes-binary.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { COMBINATIONS, EVERYTHING } from '../../harness/chart/combinations.ts';
 import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
 import { type HelmRunner, createHelmRunner } from '../../harness/chart/helm-runner.ts';
@@ -43,7 +42,7 @@ describe(`on Kubernetes ${testedKubernetesVersion()}`, () => {
     plane = await startControlPlane();
     await plane.serviceAccount(NAMESPACE, 'default');
     helm = await createHelmRunner(plane, NAMESPACE);
-    await installForeignResources(plane.admin.client, printProgress);
+    await installForeignResources(plane.admin.client);
   });
   afterAll(async () => {
     await helm.stop();
@@ -138,7 +137,7 @@ describe(`on Kubernetes ${testedKubernetesVersion()}`, () => {
     it.each(['workloadpolicies', 'clusterworkloadpolicies', 'workloadpolicyproposals'])(
       'has %s whose paths kubectl explain shows as strings',
       async (resource) => {
-        const kubectl = await kubernetesBinary('kubectl', printProgress);
+        const kubectl = await kubernetesBinary('kubectl');
         const flags = [`--kubeconfig=${helm.kubeconfig}`, '--cache-dir=', '--recursive'];
         const explain = async () => await runHostCommand([kubectl, 'explain', resource, ...flags]);
         // The API server publishes the schema of a new CRD a moment after it has stored the CRD.

@@ -11,7 +11,6 @@ import { renderChart } from '../../harness/chart/render-chart.ts';
 import { documentBlocks } from '../../harness/checks/document-blocks.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART, REPOSITORY } from '../../../tools/host/repository.ts';
 
 const SHIPPED = parse(readFileSync(join(CHART, 'values-production.yaml'), 'utf8')) as object;
@@ -42,7 +41,7 @@ it("takes the guide's own values beside the file", async () => {
 it('packages the values files that the guide passes to Helm', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-package-'));
   onTestFinished(async () => await rm(directory, { recursive: true }));
-  await runHostCommand([await helmBinary(printProgress), 'package', CHART, '--destination', directory]);
+  await runHostCommand([await helmBinary(), 'package', CHART, '--destination', directory]);
   const archive = join(directory, `runtime-enforcer-${PRODUCT_VERSION}.tgz`);
   const packaged = (await runHostCommand(['tar', '-tzf', archive])).split('\n');
 

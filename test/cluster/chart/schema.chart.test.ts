@@ -5,7 +5,6 @@ import { Ajv } from 'ajv';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { STACK_VALUES } from '../../harness/telemetry/prometheus-stack.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
@@ -134,7 +133,7 @@ it('every value has a test case for its effect', () => {
 
 describe('the chart', () => {
   it('passes helm lint', async () => {
-    const helm = await helmBinary(printProgress);
+    const helm = await helmBinary();
     for (const kube of ['1.31.14', '1.34.4', '1.36.3']) {
       const output = await runHostCommand([helm, 'lint', '--strict', '--kube-version', kube, CHART]);
       expect(output).toContain('0 chart(s) failed');

@@ -5,7 +5,6 @@ import type { RunSuite } from '../../harness/runner/report.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
 import { alertmanagerBinary, prometheusBinary } from '../../harness/telemetry/prometheus.ts';
 import { promtoolBinary } from '../../harness/telemetry/promtool-binary.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 
@@ -16,14 +15,13 @@ export const run: RunSuite = async (report, scope) => {
       'the documented commands, the routes of alerts, the upgrades of the FlowSchema and the migration from Kubewarden run by name: npm test -- chart',
     );
   // Build the tools first, with progress output and outside the test timeouts.
-  await helmBinary(printProgress);
-  await promtoolBinary(printProgress);
-  await prometheusBinary(printProgress);
-  if (scope === 'whole') await alertmanagerBinary(printProgress);
-  await etcdBinaries(printProgress);
-  for (const program of ['kube-apiserver', 'kubectl'] as const)
-    await kubernetesBinary(program, printProgress);
-  await foreignResources(printProgress);
+  await helmBinary();
+  await promtoolBinary();
+  await prometheusBinary();
+  if (scope === 'whole') await alertmanagerBinary();
+  await etcdBinaries();
+  for (const program of ['kube-apiserver', 'kubectl'] as const) await kubernetesBinary(program);
+  await foreignResources();
   const omitted =
     scope === 'part' ? ['--exclude', '**/{documents,routes,flow-control,kubewarden}.chart.test.ts'] : [];
   return await runVitestSuite(report, [

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import schema from '../../../charts/runtime-enforcer/values.schema.json' with { type: 'json' };
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART } from '../../../tools/host/repository.ts';
 import { GENERATED, objectsOf } from '../../harness/chart/component-values.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
@@ -103,7 +102,7 @@ describe('values', () => {
   it("ignores the global affinity of Argo CD's chart, and reports that and the local images in its notes", async () => {
     const affinity = 'global.affinity.podAntiAffinity=soft,global.affinity.nodeAffinity.type=hard';
     const flags = ['--dry-run=client', `--set=controller.image.tag=0.1.0,${affinity}`];
-    const notes = await runHostCommand([await helmBinary(printProgress), 'install', 'x', CHART, ...flags]);
+    const notes = await runHostCommand([await helmBinary(), 'install', 'x', CHART, ...flags]);
     expect(notes).not.toContain('type: hard');
     expect(notes).toContain('kubectl runtime-enforcer protect cluster');
     expect(notes).toContain('WARNING: global.affinity is ignored');
@@ -113,7 +112,7 @@ describe('values', () => {
 
   it('accepts a stored telemetry.legacyAttributes, and says that it has no effect', async () => {
     const flags = ['--dry-run=client', '--set=telemetry.legacyAttributes=true'];
-    const output = await runHostCommand([await helmBinary(printProgress), 'install', 'x', CHART, ...flags]);
+    const output = await runHostCommand([await helmBinary(), 'install', 'x', CHART, ...flags]);
     expect(output).toContain('WARNING: telemetry.legacyAttributes no longer has an effect');
     expect(output).not.toContain('--otlp-legacy-attributes');
   });
@@ -125,7 +124,7 @@ describe('values', () => {
       '--set=global.otel.endpoint=c:1',
       `--set-json=telemetry.externalCollector.headers=${JSON.stringify(headers)}`,
     ];
-    const notes = await runHostCommand([await helmBinary(printProgress), 'install', 'x', CHART, ...flags]);
+    const notes = await runHostCommand([await helmBinary(), 'install', 'x', CHART, ...flags]);
     expect(notes.match(/(?<=WARNING: \S+headers: ").*(?=" is not sent)/g)).toEqual([
       'api key',
       'lines',

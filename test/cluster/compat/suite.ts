@@ -3,7 +3,6 @@ import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import type { SuiteReport, RunSuite } from '../../harness/runner/report.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { etcdBinaries } from '../../harness/control-plane/etcd-binary.ts';
 import {
   KUBERNETES_VARIABLE,
@@ -25,9 +24,9 @@ const MUTATING_TESTS = [configOf('controller'), '/admission-policies.api.test.ts
 
 /** The compat suite runs these tests against other API servers than the default one. */
 export const run: RunSuite = async (report) => {
-  await etcdBinaries(printProgress);
-  await helmBinary(printProgress);
-  await foreignResources(printProgress);
+  await etcdBinaries();
+  await helmBinary();
+  await foreignResources();
   for (const version of VERSIONS) {
     report.heading(`Kubernetes ${version}`);
     if (!(await isBuilt(version, report))) continue;
@@ -45,7 +44,7 @@ function configOf(directory: string): string {
 async function isBuilt(version: string, report: SuiteReport): Promise<boolean> {
   const start = performance.now();
   try {
-    await kubernetesBinary('kube-apiserver', printProgress, version);
+    await kubernetesBinary('kube-apiserver', version);
     return true;
   } catch (error) {
     report.failed(`kube-apiserver ${version} is built`, performance.now() - start, String(error));

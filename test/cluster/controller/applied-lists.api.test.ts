@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { API_VERSION, CHANGED_BY_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import {
@@ -66,7 +65,7 @@ afterAll(async () => {
 
 describe.each(['kubectl', 'helm'])('a promoted policy that %s applies', (tool) => {
   it('gains and loses the paths of the file, without a conflict', async () => {
-    const helm = `${await helmBinary(printProgress, 4)} upgrade --install app ./chart --take-ownership`;
+    const helm = `${await helmBinary(4)} upgrade --install app ./chart --take-ownership`;
     await send(PROMOTE, tool, specOf(LEARNED));
     const versions = [
       LEARNED.allowed,

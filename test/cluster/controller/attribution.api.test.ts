@@ -10,7 +10,6 @@ import { statusOf } from '@runtime-enforcer/controller/status/known-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
@@ -83,7 +82,7 @@ beforeAll(async () => {
   plane = await startControlPlane();
   const { client } = plane.admin;
   await installCustomResources(client);
-  await installForeignResources(client, printProgress);
+  await installForeignResources(client);
   await plane.serviceAccount('shop', 'default');
   fixture = await createControllerFixture(plane);
   const objects = await chartObjects('controller');

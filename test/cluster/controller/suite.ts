@@ -6,7 +6,6 @@ import type { RunSuite } from '../../harness/runner/report.ts';
 import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
 
@@ -15,10 +14,10 @@ export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note('more kills, revoked permissions, authors and reports run by name: npm test -- controller');
   // Building takes minutes, so it happens here with progress output and outside the tests' time limits.
-  await etcdBinaries(printProgress);
-  await helmBinary(printProgress);
-  if (scope === 'whole') await foreignResources(printProgress);
-  for (const program of PROGRAMS) await kubernetesBinary(program, printProgress);
+  await etcdBinaries();
+  await helmBinary();
+  if (scope === 'whole') await foreignResources();
+  for (const program of PROGRAMS) await kubernetesBinary(program);
   return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')], {
     [SCOPE_VARIABLE]: scope,
   });

@@ -20,7 +20,6 @@ import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { freePorts } from '../../harness/control-plane/port.ts';
 import { type ServerProcess, startServer } from '../../harness/control-plane/server-process.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { createControllerFixture } from '../../harness/controller/controller-process.ts';
 import { markForPromotion, objectOf } from '../../harness/controller/proposals.ts';
 import {
@@ -44,7 +43,7 @@ beforeAll(async () => {
     controller: await releasedController(LAST_RELEASE),
     plugin: await releasedPlugin(LAST_RELEASE),
   };
-  await helmBinary(printProgress);
+  await helmBinary();
   // On a new machine, the first start installs the API server.
   await (await startControlPlane()).stop();
 }, BUILD_TIMEOUT_MS);

@@ -8,7 +8,6 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART } from '../../../tools/host/repository.ts';
 import { typedCommands } from '../../harness/checks/document-blocks.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
@@ -235,7 +234,7 @@ it('has a health check for both kinds of policy', async () => {
     ['ClusterWorkloadPolicy', { observedGeneration: 2, phase: 'Failed' }, 'Degraded'],
   ] as const;
   const file = join(shell.directory, 'judged.json');
-  const command = `${await argoCdBinary(printProgress)} admin settings resource-overrides health ${file}`;
+  const command = `${await argoCdBinary()} admin settings resource-overrides health ${file}`;
   for (const [kind, status, health] of cases) {
     await writeFile(
       file,

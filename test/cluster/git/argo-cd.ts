@@ -7,7 +7,6 @@ import { cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { unpackCondaProgram } from '../../../tools/host/conda-package.ts';
 import { debianRoot } from '../../../tools/host/debian-root.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
-import { printProgress, type Progress } from '../../../tools/host/progress.ts';
 import type { ControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { freePorts } from '../../harness/control-plane/port.ts';
 import { type ServerProcess, startServer } from '../../harness/control-plane/server-process.ts';
@@ -25,15 +24,15 @@ const REDIS = {
 export const DESTINATION = 'test';
 
 /** One program for all parts of Argo CD. `ARGOCD_BINARY_NAME` selects the part. */
-export async function argoCdBinary(progress: Progress): Promise<string> {
+export async function argoCdBinary(): Promise<string> {
   const make = async (directory: string) => await unpackCondaProgram(PACKAGE, 'argocd', directory);
   const asset = { kind: 'argocd', key: contentKey([PACKAGE]), title: `${PACKAGE} (from conda-forge)`, make };
-  return join(await cachedAsset(asset, progress), 'argocd');
+  return join(await cachedAsset(asset), 'argocd');
 }
 
 /** Runs Debian's Redis with Debian's libraries, on any host. */
-export async function redisCommand(progress: Progress): Promise<readonly string[]> {
-  const root = await debianRoot(REDIS, progress);
+export async function redisCommand(): Promise<readonly string[]> {
+  const root = await debianRoot(REDIS);
   const libraries = join(root, 'usr/lib/x86_64-linux-gnu');
   return [
     join(libraries, 'ld-linux-x86-64.so.2'),
@@ -56,7 +55,7 @@ export async function startArgoCd(plane: ControlPlane, shell: PluginRunner): Pro
   await install(plane, shell);
   const [redisPort = 0, repositoryPort = 0, metricsPort = 0, controllerPort = 0] = await freePorts(4);
   const { KUBECONFIG: kubeconfig = '' } = await shell.environment();
-  const path = [dirname(await helmBinary(printProgress, 3)), process.env['PATH']].join(delimiter);
+  const path = [dirname(await helmBinary(3)), process.env['PATH']].join(delimiter);
   const variables = [
     `PATH=${path}`,
     `HOME=${directory}`,
@@ -65,7 +64,7 @@ export async function startArgoCd(plane: ControlPlane, shell: PluginRunner): Pro
     `ARGOCD_ASK_PASS_SOCK=${join(directory, 'ask.sock')}`,
     'ARGOCD_GPG_ENABLED=false',
   ];
-  const binary = await argoCdBinary(printProgress);
+  const binary = await argoCdBinary();
   const start = (name: string, argv: readonly string[]) =>
     startServer(name, argv, join(directory, `${name}.log`));
   const startPart = (name: string, ...args: string[]): ServerProcess =>
@@ -77,7 +76,7 @@ export async function startArgoCd(plane: ControlPlane, shell: PluginRunner): Pro
       `--redis=127.0.0.1:${redisPort}`,
       ...args,
     ]);
-  const redis = await redisCommand(printProgress);
+  const redis = await redisCommand();
   const servers = [
     start('redis', [
       ...redis,

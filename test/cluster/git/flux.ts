@@ -6,14 +6,13 @@ import { parseAllDocuments, stringify } from 'yaml';
 import { cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { unpackCondaProgram } from '../../../tools/host/conda-package.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress, type Progress } from '../../../tools/host/progress.ts';
 
 const PACKAGE = 'flux=2.8.8';
 
-export async function fluxBinary(progress: Progress): Promise<string> {
+export async function fluxBinary(): Promise<string> {
   const make = async (directory: string) => await unpackCondaProgram(PACKAGE, 'flux', directory);
   const asset = { kind: 'flux', key: contentKey([PACKAGE]), title: `${PACKAGE} (from conda-forge)`, make };
-  return join(await cachedAsset(asset, progress), 'flux');
+  return join(await cachedAsset(asset), 'flux');
 }
 
 /**
@@ -44,7 +43,7 @@ export async function buildWithFlux(
     await writeFile(join(home, 'platform.yaml'), stringify(kustomization));
     const flags = ['--dry-run', '--path=source', '--kustomization-file=platform.yaml'];
     const output = await runHostCommand(
-      [await fluxBinary(printProgress), 'build', 'kustomization', 'platform', ...flags],
+      [await fluxBinary(), 'build', 'kustomization', 'platform', ...flags],
       { cwd: home, env: { HOME: home, KUBECONFIG: '/dev/null' } },
     );
     return parseAllDocuments(output).flatMap((document) => (document.toJS() as KubeObject | null) ?? []);

@@ -1,7 +1,6 @@
 import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { condaEnvironment } from '../../../tools/host/conda-package.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 const OPENTOFU = 'opentofu=1.11.5';
 const PROVIDERS = { helm: '3.1.2', kubernetes: '3.1.0' };
@@ -14,7 +13,7 @@ const PLATFORM = 'linux_amd64';
 export async function installOpenTofu(home: string): Promise<string> {
   const mirror = join(home, 'providers');
   for (const [name, version] of Object.entries(PROVIDERS)) {
-    const environment = await condaEnvironment(`terraform-provider-${name}=${version}`, printProgress);
+    const environment = await condaEnvironment(`terraform-provider-${name}=${version}`);
     const installed = join(environment, 'plugins/registry.terraform.io/hashicorp', name, version);
     const mirrored = join(mirror, 'registry.opentofu.org/hashicorp', name, version);
     await mkdir(mirrored, { recursive: true });
@@ -24,5 +23,5 @@ export async function installOpenTofu(home: string): Promise<string> {
     join(home, '.tofurc'),
     `provider_installation {\n filesystem_mirror { path = ${JSON.stringify(mirror)} }\n}\n`,
   );
-  return join(await condaEnvironment(OPENTOFU, printProgress), 'bin');
+  return join(await condaEnvironment(OPENTOFU), 'bin');
 }

@@ -13,7 +13,6 @@
 //
 // The real `flux build`, from conda-forge, substitutes variables in the rendered chart and in the manual's examples.
 
-import { printProgress } from '../../../tools/host/progress.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { LOOPBACK_ONLY } from '../../harness/runner/vitest-suite.ts';
 import { createRunDirectory } from '../../harness/vm/run-directory.ts';
@@ -24,9 +23,9 @@ import { installOpenTofu } from './opentofu.ts';
 
 /** The git suite: a real Argo CD, Helm 4, OpenTofu and a stand-in for Flux apply the chart and the policies. */
 export const run: RunSuite = async (report) => {
-  await argoCdBinary(printProgress);
-  await fluxBinary(printProgress);
-  await redisCommand(printProgress);
+  await argoCdBinary();
+  await fluxBinary();
+  await redisCommand();
   // The tests have no network to fetch its packages.
   await installOpenTofu(await createRunDirectory());
   // The application controller serves its metrics on all addresses.

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { createDoctorRunner } from '../../harness/plugin/doctor-findings.ts';
@@ -38,7 +37,7 @@ function releaseOf(name: string, kind: string, major: 3 | 4) {
   return async (spec: object): Promise<unknown> => {
     const policy = { apiVersion: API_VERSION, kind, metadata: { name }, spec };
     await writeFile(join(shell.directory, 'chart/templates/policy.yaml'), JSON.stringify(policy));
-    await succeed(`${await helmBinary(printProgress, major)} upgrade --install ${name} ./chart`);
+    await succeed(`${await helmBinary(major)} upgrade --install ${name} ./chart`);
     return JSON.parse(await succeed(`kubectl get ${kind} ${name} -o 'jsonpath={.spec}'`));
   };
 }

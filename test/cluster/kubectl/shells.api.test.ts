@@ -9,7 +9,6 @@ import { formatCommand, grep, kubectl, NO_OPTIONS } from '../../../kubectl-plugi
 import { posixWord, powerShellWord } from '../../../kubectl-plugin/src/base/shell-word.ts';
 import { condaEnvironment } from '../../../tools/host/conda-package.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 const CHARACTERS = '\'"\u2018\u2019\u201a\u201b\u201c\u201d\u2013\u00a0 \\`$;&|(){}[]<>#@,.:=*?~%+-/a1'.split(
   '',
@@ -42,7 +41,7 @@ async function run(
 }
 
 async function install(spec: string, program: string): Promise<string> {
-  return join(await condaEnvironment(spec, printProgress), 'bin', program);
+  return join(await condaEnvironment(spec), 'bin', program);
 }
 
 it.each([

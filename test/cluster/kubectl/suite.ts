@@ -5,7 +5,6 @@ import { kubernetesBinary } from '../../harness/control-plane/kubernetes-binary.
 import type { SuiteReport, SuiteResult, SuiteScope, RunSuite } from '../../harness/runner/report.ts';
 import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import { prometheusBinary } from '../../harness/telemetry/prometheus.ts';
 import { kubectlDirectory } from '../../harness/plugin/kubectl-binary.ts';
@@ -19,8 +18,8 @@ export const run: RunSuite = async (report, scope) => {
     report.note(
       'more policies, doctor, faults of the connection, special clusters, the manual and other shells run by name: npm test -- kubectl',
     );
-  await prometheusBinary(printProgress);
-  await foreignResources(printProgress);
+  await prometheusBinary();
+  await foreignResources();
   return await runPluginTests(report, import.meta.dirname, scope);
 };
 
@@ -32,11 +31,11 @@ export async function runPluginTests(
   within: readonly string[] = [],
 ): Promise<SuiteResult> {
   // A build can take minutes, which must not count towards a test's timeout.
-  await etcdBinaries(printProgress);
-  for (const program of PROGRAMS) await kubernetesBinary(program, printProgress);
-  await kubectlDirectory(printProgress);
-  await helmBinary(printProgress);
-  await helmBinary(printProgress, 3);
+  await etcdBinaries();
+  for (const program of PROGRAMS) await kubernetesBinary(program);
+  await kubectlDirectory();
+  await helmBinary();
+  await helmBinary(3);
   await packagePlugin();
   const args = ['--config', join(directory, 'vitest.config.ts')];
   return await runVitestSuite(report, args, { [SCOPE_VARIABLE]: scope }, within);

@@ -8,7 +8,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { editWebhooksAsAks } from '../../harness/chart/aks-webhook-edit.ts';
 import { enforceGkeRule } from '../../harness/chart/flow-schema-rule.ts';
@@ -66,7 +65,7 @@ beforeAll(async () => {
   plane = await startControlPlane({ apiServerArguments: [`--admission-control-config-file=${admission}`] });
   cleanUp.defer(() => plane.stop());
   const { client } = plane.admin;
-  await installForeignResources(client, printProgress);
+  await installForeignResources(client);
   cleanUp.use(await enforceGkeRule(client));
   shell = await createPluginRunner(plane, 'default');
   cleanUp.defer(() => shell.stop());

@@ -7,7 +7,6 @@ import { installCustomResources } from '../../harness/control-plane/custom-resou
 import { createClusterContents, DEPLOYMENTS, startPromotion } from '../../harness/plugin/cluster-contents.ts';
 import { kubectlDirectory } from '../../harness/plugin/kubectl-binary.ts';
 import { createPluginRunner } from '../../harness/plugin/plugin-runner.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 /** Promotes a proposal and binds a workload through kubectl, with the commands on `path` and none of the checkout. */
 export async function expectWorkingPlugin(path: string): Promise<void> {
@@ -22,7 +21,7 @@ export async function expectWorkingPlugin(path: string): Promise<void> {
   const cluster = await createClusterContents(client, 'shop');
   await cluster.deployment('web');
   await cluster.proposal('deploy-web', { app: ['/app/server'] });
-  const env = { PATH: [await kubectlDirectory(printProgress), path].join(delimiter) };
+  const env = { PATH: [await kubectlDirectory(), path].join(delimiter) };
   const run = async (line: string): Promise<string> => {
     const { code, stdout, stderr } = await shell.command(line, { env, cwd: shell.directory });
     expect(code, `${line}: ${stderr}`).toBe(0);

@@ -7,7 +7,6 @@ import lock from '../../../package-lock.json' with { type: 'json' };
 import { ARCHITECTURES } from '../../../tools/host/architecture.ts';
 import { cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { HostCommandError, runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { NODE_BINARY, REPOSITORY } from '../../../tools/host/repository.ts';
 import { createShopImage } from '../../harness/images/shop.ts';
 import { expectWorkingPlugin } from './installed-plugin.ts';
@@ -42,10 +41,7 @@ beforeAll(async () => {
     }
   };
   const key = contentKey(specs.flat());
-  tools = await cachedAsset(
-    { kind: 'npm-versions', key, title: 'npm 11, npm 12 and Node 24', make },
-    printProgress,
-  );
+  tools = await cachedAsset({ kind: 'npm-versions', key, title: 'npm 11, npm 12 and Node 24', make });
   // No installation may compile anything.
   await mkdir(join(directory, 'no-compiler'));
   for (const name of ['make', 'clang', 'g++']) {

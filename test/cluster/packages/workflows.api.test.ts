@@ -5,7 +5,6 @@ import { expect, it, onTestFinished } from 'vitest';
 import { packagedGoProgram } from '../../../tools/host/conda-package.ts';
 import { bootstrapDebian } from '../../../tools/host/debian.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { createRunDirectory } from '../../harness/vm/run-directory.ts';
 
@@ -13,11 +12,7 @@ const WORKFLOWS = globSync('.github/workflows/*.yml', { cwd: REPOSITORY });
 const read = (file: string): string => readFileSync(join(REPOSITORY, file), 'utf8');
 
 it('the workflows pass actionlint', async () => {
-  const actionlint = await packagedGoProgram(
-    'github.com/rhysd/actionlint/cmd/actionlint',
-    '1.7.12',
-    printProgress,
-  );
+  const actionlint = await packagedGoProgram('github.com/rhysd/actionlint/cmd/actionlint', '1.7.12');
   expect(WORKFLOWS).toHaveLength(4);
   expect(await runHostCommand([actionlint, ...WORKFLOWS], { cwd: REPOSITORY })).toBe('');
 });

@@ -11,7 +11,6 @@ import { type ServerProcess, startServer } from '../../harness/control-plane/ser
 import { eventually } from '../../harness/runner/eventually.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { bootstrapDebian } from '../../../tools/host/debian.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 const PACKAGES = ['docker-registry', 'skopeo', 'time'] as const;
 export const LOGIN = 'ci:secret';
@@ -46,7 +45,7 @@ export async function registryTool(name: (typeof PACKAGES)[number]): Promise<rea
         target,
       }),
   };
-  const root = await cachedAsset(asset, printProgress);
+  const root = await cachedAsset(asset);
   const libraries = join(root, 'usr/lib/x86_64-linux-gnu');
   return [join(libraries, 'ld-linux-x86-64.so.2'), '--library-path', libraries, join(root, 'usr/bin', name)];
 }

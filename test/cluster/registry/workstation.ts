@@ -5,7 +5,6 @@ import { afterAll, expect } from 'vitest';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { kubectlDirectory } from '../../harness/plugin/kubectl-binary.ts';
 import { PLUGIN_DIRECTORY } from '../../harness/plugin/package-plugin.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { createRunDirectory } from '../../harness/vm/run-directory.ts';
 import { type Registries, registryTool, startRegistries } from './registry-server.ts';
 
@@ -41,7 +40,7 @@ export async function useWorkstation(): Promise<Workstation> {
     `#!/bin/sh\nexec ${(await registryTool('time')).join(' ')} -f '%M KiB' "$@"`,
   );
   await symlink(join(PLUGIN_DIRECTORY, 'kubectl-runtime_enforcer'), join(home, 'bin/wpgen'));
-  const tools = [await kubectlDirectory(printProgress), dirname(await helmBinary(printProgress))];
+  const tools = [await kubectlDirectory(), dirname(await helmBinary())];
   const environment = {
     HOME: home,
     XDG_RUNTIME_DIR: home,

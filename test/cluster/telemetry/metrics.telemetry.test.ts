@@ -2,13 +2,12 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { agentMetricsText, controllerMetricsText } from '../../harness/telemetry/metrics-texts.ts';
 import { promtoolBinary } from '../../harness/telemetry/promtool-binary.ts';
 
 /** The output of `promtool check metrics`; empty if it finds no problem. */
 async function promtool(metrics: string): Promise<{ code: number | null; output: string }> {
-  const child = spawn(await promtoolBinary(printProgress), ['check', 'metrics'], {
+  const child = spawn(await promtoolBinary(), ['check', 'metrics'], {
     stdio: ['pipe', 'pipe', 'pipe'],
   });
   child.stdin.end(metrics);

@@ -12,7 +12,6 @@ import { createKubectlUser, STARTS, STARTS_MS } from '../../harness/whole-cluste
 import { note } from '../../harness/whole-cluster/notes.ts';
 import { collectorCount, podsOf, waitForAgent } from '../../harness/whole-cluster/product-pods.ts';
 import { deployment, SHELL, SLEEP } from '../../harness/whole-cluster/workload.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { describeDenialGuide } from './denial-guide.ts';
 
 const NAMESPACES = ['shop', 'blog'];
@@ -29,7 +28,7 @@ let pages: TeamAlerts['pages'];
 
 beforeAll(async () => {
   const { cluster, operator, tenant } = started();
-  await installForeignResources(cluster.plane.admin.client, printProgress);
+  await installForeignResources(cluster.plane.admin.client);
   await install(cluster, { ...VALUES, telemetry: { collectorStrategy: 'none' } });
   await waitForAgent(operator);
   await operator.kubectl('create namespace blog');

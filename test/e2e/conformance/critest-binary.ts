@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { buildGoPrograms } from '../../../tools/host/go-programs.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
 
 const MODULE = 'sigs.k8s.io/cri-tools';
 const VERSION = '1.34.0';
@@ -9,7 +8,7 @@ const PROGRAM = 'critest';
 const RECIPE = '1';
 
 /** Builds critest, the CRI conformance test of Kubernetes, and returns its path. The first build takes minutes. */
-export async function critestBinary(progress: Progress): Promise<string> {
+export async function critestBinary(): Promise<string> {
   const asset: Asset = {
     kind: PROGRAM,
     key: contentKey([RECIPE, VERSION]),
@@ -18,8 +17,7 @@ export async function critestBinary(progress: Progress): Promise<string> {
       await buildGoPrograms(
         { module: MODULE, version: VERSION, programs: [PROGRAM], kind: 'test' },
         directory,
-        progress,
       ),
   };
-  return join(await cachedAsset(asset, progress), PROGRAM);
+  return join(await cachedAsset(asset), PROGRAM);
 }

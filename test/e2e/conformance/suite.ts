@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { agentPayload } from '../../harness/runtime/agent-payload.ts';
 import { runGuestSuite } from '../../harness/vm/guest-suite.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { createRunDirectory } from '../../harness/vm/run-directory.ts';
 import { critestBinary } from './critest-binary.ts';
 import { conformanceImage } from './image.ts';
@@ -14,7 +13,7 @@ const TEST_BUDGET_MS = 1_200_000;
 
 /** The conformance suite: critest passes with and without the agent. */
 export const run: RunSuite = async (report) => {
-  const critest = await critestBinary(printProgress);
+  const critest = await critestBinary();
   const agent = await agentPayload();
   const directory = await createRunDirectory();
   try {

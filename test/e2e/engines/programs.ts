@@ -3,14 +3,13 @@ import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { condaEnvironment, unpackCondaProgram } from '../../../tools/host/conda-package.ts';
 import { debianRoot } from '../../../tools/host/debian-root.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 const SCANNER_VERSIONS = { trivy: '0.70.0', syft: '1.44.0' };
 
 /** Returns the directory into which Debian's Docker and containerd are unpacked, along with QEMU's arm64 emulator. */
 export async function dockerRoot(): Promise<string> {
   const packages = ['docker.io', 'docker-cli', 'docker-buildx', 'containerd', 'qemu-user'];
-  return await debianRoot({ kind: 'docker', title: 'Docker', suite: 'trixie', packages }, printProgress);
+  return await debianRoot({ kind: 'docker', title: 'Docker', suite: 'trixie', packages });
 }
 
 /**
@@ -18,16 +17,13 @@ export async function dockerRoot(): Promise<string> {
  * host has.
  */
 export async function runcBinary(): Promise<string> {
-  const root = await debianRoot(
-    { kind: 'host-runc', title: 'runc', suite: 'bookworm', packages: ['runc'] },
-    printProgress,
-  );
+  const root = await debianRoot({ kind: 'host-runc', title: 'runc', suite: 'bookworm', packages: ['runc'] });
   return join(root, 'usr/sbin/runc');
 }
 
 /** Returns the directory into which Podman is installed, along with conmon and slirp4netns. */
 export async function podmanRoot(): Promise<string> {
-  return await condaEnvironment('podman=5.8.2', printProgress);
+  return await condaEnvironment('podman=5.8.2');
 }
 
 export async function scannerBinary(name: keyof typeof SCANNER_VERSIONS): Promise<string> {
@@ -38,5 +34,5 @@ export async function scannerBinary(name: keyof typeof SCANNER_VERSIONS): Promis
     title: `${name} ${version} (from conda-forge)`,
     make: async (directory) => await unpackCondaProgram(`${name}=${version}`, name, directory),
   };
-  return join(await cachedAsset(asset, printProgress), name);
+  return join(await cachedAsset(asset), name);
 }

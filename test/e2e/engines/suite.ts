@@ -9,7 +9,6 @@
 
 import { join } from 'node:path';
 import { ARCHITECTURES } from '../../../tools/host/architecture.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { AGENT } from '../../../tools/release/bundle/agent-program.ts';
 import { withAddonFor } from '../../../tools/release/images/build.ts';
 import { debianPackages } from '../../../tools/release/images/debian-packages.ts';
@@ -47,8 +46,8 @@ async function download(): Promise<void> {
   await scannerBinary('syft');
   await registryTool('docker-registry');
   for (const architecture of ARCHITECTURES) {
-    await debianPackages(architecture, printProgress);
-    await nodeRuntime(architecture, printProgress);
-    await withAddonFor(AGENT, architecture, printProgress);
+    await debianPackages(architecture);
+    await nodeRuntime(architecture);
+    await withAddonFor(AGENT, architecture);
   }
 }

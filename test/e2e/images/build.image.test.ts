@@ -28,7 +28,6 @@ async function buildAll(into: string): Promise<readonly BuiltImage[]> {
     architecture: hostArchitecture(),
     repository: REPOSITORY_NAME,
     directory: join(directory, into),
-    progress: () => undefined,
   });
 }
 
@@ -166,7 +165,6 @@ it('builds all images and the addon for the other architecture', async () => {
     architecture: other,
     repository: REPOSITORY_NAME,
     directory: join(directory, 'other'),
-    progress: () => undefined,
   });
   expect(images.map(({ name }) => name)).toEqual(NAMES);
   for (const { name, tarPath } of images) {

@@ -3,7 +3,6 @@
 import { dirname } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { type FakeKubelets, startFakeKubelets } from '../../harness/control-plane/fake-kubelets.ts';
 import { createDoctorRunner } from '../../harness/plugin/doctor-findings.ts';
@@ -69,7 +68,7 @@ describe.each([3, 4] as const)('Helm %d', (major) => {
     kubelets = await startFakeKubelets(plane.admin.client, ['node-1', 'node-2']);
     user = await createPluginRunner(plane, NAMESPACE);
     const { PATH = '' } = await user.environment();
-    env = { PATH: `${dirname(await helmBinary(printProgress, major))}:${PATH}` };
+    env = { PATH: `${dirname(await helmBinary(major))}:${PATH}` };
     expect(await succeed('helm version --short')).toMatch(`v${major}.`);
     await succeed(`${UPGRADE} --set certificates.mode=generated`);
     await expectAgents(2);

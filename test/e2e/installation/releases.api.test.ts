@@ -12,7 +12,6 @@ import { createDoctorRunner } from '../../harness/plugin/doctor-findings.ts';
 import { createPluginRunner, type PluginRunner } from '../../harness/plugin/plugin-runner.ts';
 import { extractRelease } from '../../harness/released/released-sources.ts';
 import { UNTAGGED_RELEASES } from '../../harness/released/releases.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART } from '../../../tools/host/repository.ts';
 
 const GENERATED = { certificates: { mode: 'generated' } };
@@ -50,7 +49,7 @@ describe.each([3, 4] as const)('Helm %d', (major) => {
       'Install both first, or set certificates.mode=generated',
     );
     expect(await helm.run(['template', RELEASE, CHART])).toContain('kind: Issuer');
-    await installForeignResources(plane.admin.client, printProgress);
+    await installForeignResources(plane.admin.client);
   });
 
   it('installs into a baseline namespace, where the notes and doctor name the label', async () => {

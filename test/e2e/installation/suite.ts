@@ -6,11 +6,10 @@ import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 /** Installs the chart with cert-manager on a real node, and with both major versions of Helm on a control plane. */
 export const run: RunSuite = async (report) => {
-  await helmBinary(printProgress, 3);
+  await helmBinary(3);
   // This also prepares the control plane and the plugin for the other tests.
   await runWholeCluster('cert-manager', report, { certManager: true });
   return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')]);

@@ -4,7 +4,6 @@ import { cachedAsset, contentKey, fileDigest } from '../../../tools/host/cache.t
 import { bootstrapDebian } from '../../../tools/host/debian.ts';
 import { goInstall } from '../../../tools/host/go-install.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { NODE_BINARY } from '../../../tools/host/repository.ts';
 import { writeFiles } from '../../harness/images/debian-layer.ts';
 import { packDisk } from '../../harness/vm/assets-disk.ts';
@@ -63,10 +62,7 @@ export async function laptopDisk(images: readonly ImageTar[]): Promise<string> {
     });
     await writeFiles(root, { 'etc/containers/containers.conf': PODMAN_CONFIG });
     await copyFile(NODE_BINARY, join(root, 'usr/local/bin/node'));
-    await copyFile(
-      await goInstall('sigs.k8s.io/kind', KIND, printProgress),
-      join(root, 'usr/local/bin/kind'),
-    );
+    await copyFile(await goInstall('sigs.k8s.io/kind', KIND), join(root, 'usr/local/bin/kind'));
     const operands = [root, await createNodeRoot(directory, images), NODE_IMAGE];
     await runHostCommand(['unshare', '--mount', '--net', 'sh', '-ec', IMPORT_SCRIPT, 'sh', ...operands]);
     await packDisk(root, join(directory, 'disk.img'), FREE_SPACE_MIB);
@@ -77,5 +73,5 @@ export async function laptopDisk(images: readonly ImageTar[]): Promise<string> {
   const digests = await Promise.all(images.map(({ tarPath }) => fileDigest(tarPath)));
   const key = contentKey([process.version, JSON.stringify(recipe), ...digests]);
   const asset = { kind: 'kind-disk', key, title: 'a guest disk with Podman, kind and a node image', make };
-  return join(await cachedAsset(asset, printProgress), 'disk.img');
+  return join(await cachedAsset(asset), 'disk.img');
 }

@@ -1,6 +1,5 @@
 import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { createImageLayer, createOciImage, toLayer } from '../../../tools/release/images/oci-image.ts';
 import { etcdBinaries } from '../../harness/control-plane/etcd-binary.ts';
 import { kubernetesBinary } from '../../harness/control-plane/kubernetes-binary.ts';
@@ -96,13 +95,10 @@ Restart=always
 /** Assembles the files of a node image in `DIRECTORY/node`, with the control plane and further images in containerd's store. */
 export async function createNodeRoot(directory: string, images: readonly ImageTar[]): Promise<string> {
   const root = join(directory, 'node');
-  await unpackRoot(DEFAULT_SYSTEM, root, printProgress);
+  await unpackRoot(DEFAULT_SYSTEM, root);
   await importImages(root, [...images, ...(await createControlPlaneImages(directory))], 'amd64');
   for (const program of ['kubeadm', 'kubectl', 'kubelet'] as const)
-    await copyFile(
-      await kubernetesBinary(program, printProgress, KUBERNETES),
-      join(root, 'usr/local/bin', program),
-    );
+    await copyFile(await kubernetesBinary(program, KUBERNETES), join(root, 'usr/local/bin', program));
   await mkdir(join(root, 'etc/kubernetes/manifests'), { recursive: true });
   for (const units of [UNITS, 'usr/lib/systemd/system'])
     await rm(join(root, units, 'multi-user.target.wants'), { recursive: true, force: true });
@@ -116,9 +112,9 @@ export async function createNodeRoot(directory: string, images: readonly ImageTa
 }
 
 async function createControlPlaneImages(directory: string): Promise<readonly ImageTar[]> {
-  const images = [await createProgramImage(directory, (await etcdBinaries(printProgress)).server, ETCD_TAG)];
+  const images = [await createProgramImage(directory, (await etcdBinaries()).server, ETCD_TAG)];
   for (const name of CONTROL_PLANE_PROGRAMS) {
-    const program = await kubernetesBinary(name, printProgress, KUBERNETES);
+    const program = await kubernetesBinary(name, KUBERNETES);
     images.push(await createProgramImage(directory, program, `v${KUBERNETES}`));
   }
   return images;

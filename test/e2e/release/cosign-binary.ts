@@ -1,6 +1,5 @@
 import { packagedGoProgram } from '../../../tools/host/conda-package.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 export async function cosignBinary(): Promise<string> {
-  return await packagedGoProgram('github.com/sigstore/cosign/v3/cmd/cosign', '3.0.4', printProgress);
+  return await packagedGoProgram('github.com/sigstore/cosign/v3/cmd/cosign', '3.0.4');
 }

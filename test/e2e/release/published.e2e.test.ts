@@ -6,7 +6,6 @@ import { beforeAll, expect, it } from 'vitest';
 import { parseDocument } from 'yaml';
 import { cacheDirectory } from '../../../tools/host/cache.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART, REPOSITORY } from '../../../tools/host/repository.ts';
 import { hostPlatform, platformName } from '../../../tools/release/plugin/platform.ts';
 import { registryTool } from '../../cluster/registry/registry-server.ts';
@@ -47,7 +46,7 @@ let env: Readonly<Record<string, string>>;
 beforeAll(async () => {
   const { node, plane, user } = started().cluster;
   home = user.directory;
-  await installForeignResources(plane.admin.client, printProgress);
+  await installForeignResources(plane.admin.client);
   const validity = { now: new Date(), validForMs: 86_400_000 };
   const authority = await createAuthority({ ...validity, commonName: 'authority' });
   const pair = await issueCertificate(authority, {
@@ -78,11 +77,9 @@ beforeAll(async () => {
   for (const [name, image] of Object.entries(STAND_INS))
     await node.read('ctr', '-n', 'k8s.io', 'images', 'tag', image, name);
   // The plugin of the other suites is not on this PATH.
-  const tools = [await helmBinary(printProgress), await cosignBinary()].map((program) => dirname(program));
+  const tools = [await helmBinary(), await cosignBinary()].map((program) => dirname(program));
   env = {
-    PATH: [join(home, 'bin'), await kubectlDirectory(printProgress), ...tools, process.env['PATH']].join(
-      delimiter,
-    ),
+    PATH: [join(home, 'bin'), await kubectlDirectory(), ...tools, process.env['PATH']].join(delimiter),
     XDG_CACHE_HOME: dirname(cacheDirectory()),
     SSL_CERT_FILE: join(home, 'ca.crt'),
     REGISTRY: `${REGISTRY}/readme`,

@@ -4,7 +4,6 @@
 
 import { join } from 'node:path';
 import { ARCHITECTURES, hostArchitecture } from '../../../tools/host/architecture.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { AGENT } from '../../../tools/release/bundle/agent-program.ts';
 import { withAddonFor } from '../../../tools/release/images/build.ts';
 import { nodeRuntime } from '../../../tools/release/images/node-runtime.ts';
@@ -48,9 +47,9 @@ export const run: RunSuite = async (report) => {
 async function preparePublishing(): Promise<void> {
   await registryTool('docker-registry');
   await cosignBinary();
-  await foreignResources(printProgress);
+  await foreignResources();
   for (const architecture of ARCHITECTURES.filter((each) => each !== hostArchitecture())) {
-    await nodeRuntime(architecture, printProgress);
-    await withAddonFor(AGENT, architecture, printProgress);
+    await nodeRuntime(architecture);
+    await withAddonFor(AGENT, architecture);
   }
 }

@@ -2,7 +2,6 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { statusOf, toPolicy } from '@runtime-enforcer/controller/status/known-policy';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
 import { startUi } from '../../harness/plugin/ui-process.ts';
@@ -26,7 +25,7 @@ const violations = async () => statusOf(await readPolicy()).violations;
 
 beforeAll(async () => {
   const { cluster, tenant } = started();
-  await installForeignResources(cluster.plane.admin.client, printProgress);
+  await installForeignResources(cluster.plane.admin.client);
   await install(cluster, { telemetry: { collectorStrategy: 'none' }, learning: { commands: true } });
   await tenant.kubectl('create role operator --verb=get,list,create --resource=pods,pods/exec,deployments');
   await tenant.kubectl(`create rolebinding operator --role=operator --user=${USER}`);

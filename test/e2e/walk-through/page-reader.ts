@@ -1,7 +1,6 @@
 import { readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
 import { documentBlocks } from '../../harness/checks/document-blocks.ts';
@@ -35,7 +34,7 @@ export class PageReader {
     for (const name of ['charts', 'docs']) await symlink(join(REPOSITORY, name), join(user.directory, name));
     for (const [name, image] of Object.entries(PAGE_STAND_INS))
       await node.read('ctr', '-n', 'k8s.io', 'images', 'tag', image, name);
-    await installForeignResources(plane.admin.client, printProgress);
+    await installForeignResources(plane.admin.client);
   }
 
   async type(command: string, expected: readonly string[] = []): Promise<string> {

@@ -5,7 +5,6 @@
 // RUNTIME_ENFORCER_SUITE selects a part by the name of its file, such as `pages` for the README and the
 // guides, `production`, `team`, `conditions`, `shells` or `updates`.
 
-import { printProgress } from '../../../tools/host/progress.ts';
 import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { alertmanagerBinary } from '../../harness/telemetry/prometheus.ts';
@@ -23,11 +22,11 @@ export const run: RunSuite = async (report, scope) => {
   const walked = await runWholeCluster('walk-through', report, { scope, withoutCollector: true });
   if (scope === 'whole') {
     await runWholeCluster('namespace', report, { applications: true });
-    await foreignResources(printProgress);
+    await foreignResources();
     await runWholeCluster('conditions', report, { applications: true, scope: 'part' });
     await runWholeCluster('production', report, { applications: true });
     await runWholeCluster('credentials', report, { applications: true });
-    await alertmanagerBinary(printProgress);
+    await alertmanagerBinary();
     await runWholeCluster('team', report, { applications: true });
     await runWholeCluster('pages', report, { applications: true });
     const npm = APPLICATIONS.filter(({ name }) => name === 'npm');

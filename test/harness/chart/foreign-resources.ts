@@ -7,7 +7,6 @@ import { createObject } from '../control-plane/create-object.ts';
 import { goToolchain } from '../../../tools/host/go-toolchain.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
 
 /** Go modules that contain the third-party CRDs that the product uses. */
 const MODULES = [
@@ -30,13 +29,13 @@ const RECIPE = '1';
  *
  * @returns their directory
  */
-export async function foreignResources(progress: Progress): Promise<string> {
+export async function foreignResources(): Promise<string> {
   const asset: Asset = {
     kind: 'foreign-resources',
     key: contentKey([RECIPE, JSON.stringify(MODULES)]),
     title: 'the resources of cert-manager, the Prometheus operator and OpenReports',
     make: async (directory) => {
-      const go = await goToolchain(progress);
+      const go = await goToolchain();
       for (const { module, files } of MODULES) {
         const output = await runHostCommand([go, 'mod', 'download', '-json', module], { cwd: directory });
         const { Dir: source } = JSON.parse(output) as { readonly Dir: string };
@@ -44,12 +43,12 @@ export async function foreignResources(progress: Progress): Promise<string> {
       }
     },
   };
-  return await cachedAsset(asset, progress);
+  return await cachedAsset(asset);
 }
 
 /** Installs the third-party CRDs. */
-export async function installForeignResources(client: ApiClient, progress: Progress): Promise<void> {
-  const directory = await foreignResources(progress);
+export async function installForeignResources(client: ApiClient): Promise<void> {
+  const directory = await foreignResources();
   for (const file of await readdir(directory)) {
     const definition = parse(await readFile(join(directory, file), 'utf8')) as KubeObject;
     // The upstream labels contain Helm templates.

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import type { ControlPlane } from '../control-plane/control-plane.ts';
 import { adminConfig } from '../plugin/plugin-runner.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 
@@ -24,7 +23,7 @@ export async function createHelmRunner(
   major?: 3 | 4,
 ): Promise<HelmRunner> {
   const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-helm-'));
-  const helm = await helmBinary(printProgress, major);
+  const helm = await helmBinary(major);
   const kubeconfig = join(directory, 'kubeconfig');
   await writeFile(kubeconfig, JSON.stringify(adminConfig(plane, namespace)), { mode: 0o600 });
   const env = { HOME: directory, KUBECONFIG: kubeconfig };

@@ -5,7 +5,6 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { parseAllDocuments } from 'yaml';
 import { NEWEST_KUBERNETES } from '../control-plane/kubernetes-binary.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART } from '../../../tools/host/repository.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 
@@ -50,7 +49,7 @@ export async function renderManifest(options: RenderOptions = {}): Promise<strin
   try {
     const file = join(directory, 'values.json');
     await writeFile(file, JSON.stringify(values));
-    const helm = await helmBinary(printProgress);
+    const helm = await helmBinary();
     return await runHostCommand([
       ...([helm, 'template', release, options.chart ?? CHART] as const),
       '--namespace',

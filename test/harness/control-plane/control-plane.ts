@@ -6,7 +6,6 @@ import { type ApiClient, createApiClient } from '@runtime-enforcer/kube/api-clie
 import { type PooledConfig, createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
 import { createTokenFileUser } from '@runtime-enforcer/kube/token-file';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { createRunDirectory } from '../vm/run-directory.ts';
 import { apiServerCommand, etcdCommand, betaArguments, prepareEgressProxy } from './api-server.ts';
 import { type ClusterCredentials, makeClusterCredentials } from './cluster-credentials.ts';
@@ -93,9 +92,9 @@ export interface ControlPlaneOptions {
  * @throws Error with the end of the logs when it is not ready within a minute; nothing is left behind then
  */
 export async function startControlPlane(options: ControlPlaneOptions = {}): Promise<ControlPlane> {
-  const etcd = await etcdBinaries(printProgress, options.etcdSuite);
+  const etcd = await etcdBinaries(options.etcdSuite);
   const version = options.version ?? testedKubernetesVersion();
-  const program = await kubernetesBinary('kube-apiserver', printProgress, version);
+  const program = await kubernetesBinary('kube-apiserver', version);
   for (let attempt = 1; ; attempt++) {
     try {
       return await startOnce(etcd, program, version, options);

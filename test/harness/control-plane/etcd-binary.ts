@@ -1,6 +1,5 @@
 import { join } from 'node:path';
 import { debianRoot } from '../../../tools/host/debian-root.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
 
 const ETCD = { kind: 'etcd', title: 'etcd', packages: ['etcd-server', 'etcd-client'] };
 
@@ -17,8 +16,8 @@ export interface Etcd {
  *
  * @param suite `trixie` has etcd 3.5.16, `bookworm` 3.4.23
  */
-export async function etcdBinaries(progress: Progress, suite = 'trixie'): Promise<Etcd> {
-  const programs = join(await debianRoot({ ...ETCD, suite }, progress), 'usr/bin');
+export async function etcdBinaries(suite = 'trixie'): Promise<Etcd> {
+  const programs = join(await debianRoot({ ...ETCD, suite }), 'usr/bin');
   return {
     server: join(programs, 'etcd'),
     client: join(programs, 'etcdctl'),

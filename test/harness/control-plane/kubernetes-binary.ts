@@ -2,7 +2,7 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { unpackCondaProgram } from '../../../tools/host/conda-package.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
 import { goBuild, goModule, type GoModule } from '../../../tools/host/go-build.ts';
 import { goToolchain } from '../../../tools/host/go-toolchain.ts';
 
@@ -55,23 +55,22 @@ const PACKAGES: Readonly<Record<KubernetesProgram, string>> = {
  */
 export async function kubernetesBinary(
   program: KubernetesProgram,
-  progress: Progress,
   version: string = testedKubernetesVersion(),
 ): Promise<string> {
   if (version === PACKAGED_VERSION) {
     try {
-      return join(await cachedAsset(createPackagedAsset(program), progress), program);
+      return join(await cachedAsset(createPackagedAsset(program)), program);
     } catch (error) {
-      progress(`${program} is not available from conda-forge; using its source: ${String(error)}`);
+      printProgress(`${program} is not available from conda-forge; using its source: ${String(error)}`);
     }
   }
   const asset: Asset = {
     kind: program,
     key: contentKey([RECIPE, version]),
     title: `${program} ${version} (from source, some minutes)`,
-    make: async (directory) => await build(await goToolchain(progress), program, version, directory),
+    make: async (directory) => await build(await goToolchain(), program, version, directory),
   };
-  return join(await cachedAsset(asset, progress), program);
+  return join(await cachedAsset(asset), program);
 }
 
 function createPackagedAsset(program: KubernetesProgram): Asset {

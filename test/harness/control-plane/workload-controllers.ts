@@ -1,6 +1,5 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { type ClusterCredentials, issueUserCertificate } from './cluster-credentials.ts';
 import { type KubernetesProgram, kubernetesBinary } from './kubernetes-binary.ts';
 import { freePorts } from './port.ts';
@@ -68,7 +67,7 @@ export async function startWorkloadControllers(place: ControllersPlace): Promise
 async function startController(controller: Controller, place: ControllersPlace): Promise<void> {
   const { program, readyPath } = controller;
   const { directory, credentials, servers } = place;
-  const binary = await kubernetesBinary(program, printProgress, place.version);
+  const binary = await kubernetesBinary(program, place.version);
   const kubeconfig = join(directory, `${program}.kubeconfig`);
   await writeFile(kubeconfig, await kubeconfigFor(`system:${program}`, place), { mode: 0o600 });
   const [port = 0] = await freePorts(1);

@@ -7,7 +7,6 @@ import {
   hostArchitecture,
 } from '../../../tools/host/architecture.ts';
 import { crossBuild } from '../../../tools/release/images/cross-build.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 const run = promisify(execFile);
 
@@ -56,14 +55,11 @@ export async function buildGuestPrograms(
   const directory =
     architecture === hostArchitecture().name
       ? await buildForHost()
-      : await crossBuild(
-          {
-            name: 'guest-programs',
-            sources: GUEST_PROGRAM_SOURCES,
-            architecture: architectureNamed(architecture),
-          },
-          printProgress,
-        );
+      : await crossBuild({
+          name: 'guest-programs',
+          sources: GUEST_PROGRAM_SOURCES,
+          architecture: architectureNamed(architecture),
+        });
   const path = (program: GuestProgram): string => join(directory, program);
   return {
     attack: path('attack'),

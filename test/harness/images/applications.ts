@@ -6,7 +6,6 @@ import { diskAsset } from '../vm/assets-disk.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { bootstrapDebian } from '../../../tools/host/debian.ts';
 import type { ImageTar } from '../vm/image-import.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { type ApplicationName, APPLICATIONS } from './application-clients.ts';
 import { buildTestImages } from './build.ts';
 import { archiveFiles, runInRoot, selectFiles, writeFiles } from './debian-layer.ts';
@@ -214,17 +213,17 @@ async function applyRecipe(root: string, { files, run, keep }: LayerRecipe): Pro
 
 /** Builds the {@link APPLICATIONS} for amd64 as OCI archives, cached by recipe. Needs root. */
 export async function buildApplicationImages(): Promise<readonly ImageTar[]> {
-  const directory = await cachedAsset(ASSET, printProgress);
+  const directory = await cachedAsset(ASSET);
   return APPLICATIONS.map(({ name, image }) => ({ ref: image, tarPath: join(directory, `${name}.tar`) }));
 }
 
 /** The first layer of every application image: Debian's shells and basic tools. */
 export async function readDebianBase(): Promise<Buffer> {
-  return await readFile(join(await cachedAsset(ASSET, printProgress), BASE_LAYER));
+  return await readFile(join(await cachedAsset(ASSET), BASE_LAYER));
 }
 
 /** A guest's disk with the test images and the application images in containerd's store. */
 export async function applicationDisk(): Promise<string> {
   const images = [...(await buildTestImages()), ...(await buildApplicationImages())];
-  return await diskAsset(images, printProgress, 'disk-with-applications');
+  return await diskAsset(images, 'disk-with-applications');
 }

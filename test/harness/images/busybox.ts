@@ -2,7 +2,6 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type ArchitectureName, hostArchitecture } from '../../../tools/host/architecture.ts';
 import { debianRoot } from '../../../tools/host/debian-root.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 export const BUSYBOX = '/usr/bin/busybox';
 
@@ -12,16 +11,13 @@ export const BUSYBOX = '/usr/bin/busybox';
  */
 export async function readBusybox(architecture: ArchitectureName = 'amd64'): Promise<Uint8Array> {
   if (architecture !== hostArchitecture().name) {
-    const root = await debianRoot(
-      {
-        kind: `busybox-${architecture}`,
-        title: `busybox for ${architecture}`,
-        suite: 'trixie',
-        packages: ['busybox-static'],
-        architecture,
-      },
-      printProgress,
-    );
+    const root = await debianRoot({
+      kind: `busybox-${architecture}`,
+      title: `busybox for ${architecture}`,
+      suite: 'trixie',
+      packages: ['busybox-static'],
+      architecture,
+    });
     return await readFile(join(root, BUSYBOX));
   }
   try {

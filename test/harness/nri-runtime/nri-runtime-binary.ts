@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { goBuild } from '../../../tools/host/go-build.ts';
 import { goToolchain } from '../../../tools/host/go-toolchain.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
 
 /** Go module files by NRI version. Before 0.12, container starts are sent as StateChange. */
 export const NRI_MODULES = {
@@ -16,7 +15,7 @@ const PROGRAM = 'nri-runtime';
 const RECIPE = '1';
 
 /** Builds main.go with one NRI version and returns the path. The first build takes half a minute. */
-export async function nriRuntimeBinary(version: NriVersion, progress: Progress): Promise<string> {
+export async function nriRuntimeBinary(version: NriVersion): Promise<string> {
   const modFile = NRI_MODULES[version];
   const sources = ['main.go', modFile, modFile.replace(/mod$/, 'sum')];
   const contents = await Promise.all(
@@ -27,12 +26,12 @@ export async function nriRuntimeBinary(version: NriVersion, progress: Progress):
     key: contentKey([RECIPE, ...contents]),
     title: `the runtime side of NRI ${version}`,
     make: async (directory) => {
-      const go = await goToolchain(progress);
+      const go = await goToolchain();
       // WebAssembly plugins are unused and would double the size.
       const flags = ['-tags', 'nri_no_wasm', '-modfile', modFile];
       const args = [...flags, '-o', join(directory, PROGRAM), '.'];
       await goBuild({ go, directory: import.meta.dirname, args });
     },
   };
-  return join(await cachedAsset(asset, progress), PROGRAM);
+  return join(await cachedAsset(asset), PROGRAM);
 }

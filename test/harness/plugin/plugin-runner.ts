@@ -5,7 +5,6 @@ import { delimiter, dirname, join } from 'node:path';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import type { ControlPlane } from '../control-plane/control-plane.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { kubectlDirectory } from './kubectl-binary.ts';
 import { PLUGIN_DIRECTORY } from './package-plugin.ts';
@@ -67,7 +66,7 @@ export async function createPluginRunnerWith(
   userConfig: Readonly<Record<string, unknown>>,
 ): Promise<PluginRunner> {
   const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-plugin-'));
-  const path = [await kubectlDirectory(printProgress), PLUGIN_DIRECTORY].join(delimiter);
+  const path = [await kubectlDirectory(), PLUGIN_DIRECTORY].join(delimiter);
   const writeKubeconfig = async (
     name: string,
     config: Readonly<Record<string, unknown>>,
@@ -79,10 +78,10 @@ export async function createPluginRunnerWith(
   const kubeconfig = await writeKubeconfig('config', userConfig);
 
   const environment = { PATH: path, HOME: directory, KUBECONFIG: kubeconfig };
-  const kubectlPath = join(await kubectlDirectory(printProgress), 'kubectl');
+  const kubectlPath = join(await kubectlDirectory(), 'kubectl');
   const shell = async () => ({
     ...environment,
-    PATH: [path, dirname(await helmBinary(printProgress))].join(delimiter),
+    PATH: [path, dirname(await helmBinary())].join(delimiter),
   });
   const kubectl = async (args: readonly string[], options: RunOptions = {}): Promise<CommandResult> =>
     await run(kubectlPath, args, { ...options, env: { ...environment, ...options.env } });

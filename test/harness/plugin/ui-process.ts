@@ -7,7 +7,6 @@ import type { ControlPlane, ServiceAccountOptions } from '../control-plane/contr
 import type { PolicyRule } from '../control-plane/service-account.ts';
 import { kubectlDirectory } from './kubectl-binary.ts';
 import { PLUGIN_DIRECTORY } from './package-plugin.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 const READ = ['get', 'list', 'watch'];
 const OWN_RESOURCES = { apiGroups: [GROUP], resources: ['workloadpolicies', 'workloadpolicyproposals'] };
@@ -50,7 +49,7 @@ export async function createUser(
   return {
     HOME: home,
     KUBECONFIG: join(home, 'config'),
-    PATH: `${await kubectlDirectory(printProgress)}:${PLUGIN_DIRECTORY}`,
+    PATH: `${await kubectlDirectory()}:${PLUGIN_DIRECTORY}`,
   };
 }
 

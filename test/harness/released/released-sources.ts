@@ -2,7 +2,6 @@ import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { HostCommandError, runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import type { UntaggedRelease } from './releases.ts';
 
@@ -61,5 +60,5 @@ export async function releasedAsset(
 ): Promise<string> {
   const kind = `released-${commit.slice(0, 7)}-${part}`;
   const title = `the ${part} of release ${name}`;
-  return await cachedAsset({ kind, key: contentKey([commit, ...inputs]), title, make }, printProgress);
+  return await cachedAsset({ kind, key: contentKey([commit, ...inputs]), title, make });
 }

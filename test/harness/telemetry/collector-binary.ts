@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { goBuild } from '../../../tools/host/go-build.ts';
 import { goToolchain } from '../../../tools/host/go-toolchain.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
 
 const SOURCE = join(import.meta.dirname, 'collector');
 const FILES = ['main.go', 'go.mod', 'go.sum'];
@@ -16,7 +15,7 @@ const PROGRAM = 'otelcol';
  * @returns the program's path
  * @throws HostCommandError with the compiler's output
  */
-export async function collectorBinary(progress: Progress): Promise<string> {
+export async function collectorBinary(): Promise<string> {
   const asset: Asset = {
     kind: 'otelcol',
     key: contentKey(await Promise.all(FILES.map((file) => readFile(join(SOURCE, file))))),
@@ -24,11 +23,11 @@ export async function collectorBinary(progress: Progress): Promise<string> {
     make: async (directory) => {
       const source = join(directory, 'source');
       await cp(SOURCE, source, { recursive: true });
-      const go = await goToolchain(progress);
+      const go = await goToolchain();
       const args = ['-ldflags', '-s -w', '-o', join(directory, PROGRAM), '.'];
       await goBuild({ go, directory: source, args });
       await rm(source, { recursive: true });
     },
   };
-  return join(await cachedAsset(asset, progress), PROGRAM);
+  return join(await cachedAsset(asset), PROGRAM);
 }

@@ -4,7 +4,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type CertifiedKey, createAuthority, issueCertificate } from '@runtime-enforcer/certs/authority';
 import { freePorts } from '../control-plane/port.ts';
 import { type ServerProcess, startServer } from '../control-plane/server-process.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { collectorBinary } from './collector-binary.ts';
 
@@ -71,7 +70,7 @@ export async function startCollector(
   port?: number,
   configuration = CONFIGURATION,
 ): Promise<Collector> {
-  const program = await collectorBinary(printProgress);
+  const program = await collectorBinary();
   const [otlpPort = 0, metricsPort = 0, healthPort = 0] = await freePorts(3);
   const otlp = port ?? otlpPort;
   const process = startServer(

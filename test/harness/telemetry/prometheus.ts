@@ -4,7 +4,6 @@ import { freePorts } from '../control-plane/port.ts';
 import { type ServerProcess, startServer } from '../control-plane/server-process.ts';
 import { eventually } from '../runner/eventually.ts';
 import { debianRoot } from '../../../tools/host/debian-root.ts';
-import { type Progress, printProgress } from '../../../tools/host/progress.ts';
 
 const PROMETHEUS = { kind: 'prometheus', title: 'Prometheus', suite: 'trixie', packages: ['prometheus'] };
 const ALERTMANAGER = {
@@ -36,13 +35,13 @@ export interface PrometheusOptions {
 }
 
 /** Prometheus as Debian packages it, unpacked into the cache. @returns the program's path */
-export async function prometheusBinary(progress: Progress): Promise<string> {
-  return join(await debianRoot(PROMETHEUS, progress), 'usr/bin/prometheus');
+export async function prometheusBinary(): Promise<string> {
+  return join(await debianRoot(PROMETHEUS), 'usr/bin/prometheus');
 }
 
 /** Alertmanager as Debian packages it, unpacked into the cache. @returns the program's path */
-export async function alertmanagerBinary(progress: Progress): Promise<string> {
-  return join(await debianRoot(ALERTMANAGER, progress), 'usr/bin/prometheus-alertmanager');
+export async function alertmanagerBinary(): Promise<string> {
+  return join(await debianRoot(ALERTMANAGER), 'usr/bin/prometheus-alertmanager');
 }
 
 export async function startPrometheus(options: PrometheusOptions): Promise<Prometheus> {
@@ -52,7 +51,7 @@ export async function startPrometheus(options: PrometheusOptions): Promise<Prome
   const targets = alertmanager === undefined ? [] : [alertmanager];
   const { address, server } = await startOnLoopback(
     'Prometheus',
-    [await prometheusBinary(printProgress), `--storage.tsdb.path=${join(directory, 'data')}`],
+    [await prometheusBinary(), `--storage.tsdb.path=${join(directory, 'data')}`],
     directory,
     {
       global: { scrape_interval: '1s', evaluation_interval: '1s' },
@@ -81,7 +80,7 @@ export async function startAlertmanager(
   config: object,
 ): Promise<{ readonly address: string; stop(): Promise<void> }> {
   const directory = await mkdtemp(join(parent, 'alertmanager-'));
-  const program = await alertmanagerBinary(printProgress);
+  const program = await alertmanagerBinary();
   // Debian's build reads its templates from /usr/share, so it gets that of its package in a mount namespace of its own.
   const share = join(program, '../../share');
   const withShare = ['unshare', '--mount', 'sh', '-c', 'mount --bind "$0" /usr/share && exec "$@"', share];

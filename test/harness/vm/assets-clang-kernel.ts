@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { bootstrapDebian } from '../../../tools/host/debian.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
 import { archiveTree } from './archive-tree.ts';
 import { type GuestKernel, readGuestKernel } from './assets-kernel.ts';
 import { copyGuestModules } from './kernel-modules.ts';
@@ -37,7 +36,7 @@ const TREE = `/usr/src/${SOURCE}`;
  *
  * @throws Error naming the lines of `clang-kernel.config` that the kernel's configuration does not accept
  */
-export async function clangKernelAsset(progress: Progress): Promise<GuestKernel> {
+export async function clangKernelAsset(): Promise<GuestKernel> {
   const options = (await readFile(OPTIONS_FILE, 'utf8'))
     .split('\n')
     .filter((line) => line.startsWith('CONFIG_'));
@@ -54,7 +53,7 @@ export async function clangKernelAsset(progress: Progress): Promise<GuestKernel>
       await rm(root, { recursive: true });
     },
   };
-  return await readGuestKernel(await cachedAsset(asset, progress));
+  return await readGuestKernel(await cachedAsset(asset));
 }
 
 async function unpackSource(root: string): Promise<void> {

@@ -7,7 +7,6 @@ import { type Asset, cachedAsset, contentKey, fileDigest } from '../../../tools/
 import { bootstrapDebian } from '../../../tools/host/debian.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { type ImageTar, importImages } from './image-import.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
 import { NODE_BINARY } from '../../../tools/host/repository.ts';
 
 const ROOT_RECIPE = '2';
@@ -71,7 +70,6 @@ export const DEFAULT_SYSTEM: GuestSystem = { suite: 'forky', architecture: 'amd6
  */
 export async function diskAsset(
   images: readonly ImageTar[],
-  progress: Progress,
   kind: string,
   system = DEFAULT_SYSTEM,
 ): Promise<string> {
@@ -84,9 +82,9 @@ export async function diskAsset(
     kind: `${kind}-${system.suite}-${system.architecture}`,
     key: contentKey([DISK_RECIPE, rootAsset(system).key, process.version, String(node.size), ...digests]),
     title: `a guest disk with ${images.length} container images`,
-    make: async (directory) => await createDisk(system, images, directory, progress),
+    make: async (directory) => await createDisk(system, images, directory),
   };
-  return join(await cachedAsset(asset, progress), 'disk.img');
+  return join(await cachedAsset(asset), 'disk.img');
 }
 
 function rootAsset({ suite, architecture, hasSecurityModules }: GuestSystem): Asset {
@@ -109,8 +107,8 @@ function rootAsset({ suite, architecture, hasSecurityModules }: GuestSystem): As
 }
 
 /** Creates a directory with the root file system of a guest, without Node and images. */
-export async function unpackRoot(system: GuestSystem, root: string, progress: Progress): Promise<void> {
-  const tar = join(await cachedAsset(rootAsset(system), progress), 'root.tar');
+export async function unpackRoot(system: GuestSystem, root: string): Promise<void> {
+  const tar = join(await cachedAsset(rootAsset(system)), 'root.tar');
   const excluded = ['dev', 'var/cache/apt', 'var/lib/apt/lists'].map((path) => `--exclude=./${path}/*`);
   await mkdir(root);
   await runHostCommand(['tar', '-C', root, '-xpf', tar, ...excluded]);
@@ -133,22 +131,21 @@ async function createDisk(
   system: GuestSystem,
   images: readonly ImageTar[],
   directory: string,
-  progress: Progress,
 ): Promise<void> {
   const { suite, architecture } = system;
   const root = join(directory, 'root');
-  await unpackRoot(system, root, progress);
+  await unpackRoot(system, root);
   if (architecture === 'amd64') {
     await copyFile(NODE_BINARY, join(root, 'usr/local/bin/node'));
     if (images.length > 0) await importImages(root, images, architecture);
   } else {
     await configureForeignRoot(root);
-    const node = await nodeRuntime(architectureNamed(architecture), progress);
+    const node = await nodeRuntime(architectureNamed(architecture));
     await copyFile(node.program, join(root, 'usr/local/bin/node'));
     if (images.length > 0) {
       // The host can run only the amd64 containerd. Its store has the same format on both architectures.
       const importer = join(directory, 'importer');
-      await unpackRoot({ suite, architecture: 'amd64' }, importer, progress);
+      await unpackRoot({ suite, architecture: 'amd64' }, importer);
       await importImages(importer, images, architecture);
       await rename(join(importer, 'var/lib/containerd'), join(root, 'var/lib/containerd'));
       await rm(importer, { recursive: true });

@@ -14,7 +14,6 @@ import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { GUEST_MODULES, copyGuestModules } from './kernel-modules.ts';
 import { type KernelSeries, kernelPackages, newestImage, newestVersion } from './kernel-series.ts';
 import { archiveTree } from './archive-tree.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
 
 const RECIPE = '2';
 /** Debian deletes the security updates of a suite that has ended, so its kernel is that of the last point release. */
@@ -42,7 +41,6 @@ export interface GuestKernel {
  */
 export async function kernelAsset(
   series: KernelSeries,
-  progress: Progress,
   architecture: ArchitectureName = 'amd64',
 ): Promise<GuestKernel> {
   const refresh = process.env['RUNTIME_ENFORCER_REFRESH_KERNELS'] ?? '';
@@ -58,7 +56,7 @@ export async function kernelAsset(
       else await fetchFrom(mirrors);
     },
   };
-  return await readGuestKernel(await cachedAsset(asset, progress));
+  return await readGuestKernel(await cachedAsset(asset));
 }
 
 /** Reads a directory with the files `release`, `vmlinuz` and `modules.cpio`. */

@@ -2,7 +2,6 @@ import { join } from 'node:path';
 import type { ArchitectureName } from '../../../tools/host/architecture.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { bootstrapDebian } from '../../../tools/host/debian.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
 
 const SUITE = 'trixie';
 const EMULATORS = {
@@ -21,7 +20,7 @@ export interface Qemu {
  * Fetches QEMU 10, which runs with its own loader and libraries. The host's version may be too old: 7.2 crashes
  * kernels that patch their code on two CPUs.
  */
-export async function qemuAsset(progress: Progress, architecture: ArchitectureName = 'amd64'): Promise<Qemu> {
+export async function qemuAsset(architecture: ArchitectureName = 'amd64'): Promise<Qemu> {
   const { packageName, program } = EMULATORS[architecture];
   const asset: Asset = {
     kind: 'qemu',
@@ -36,7 +35,7 @@ export async function qemuAsset(progress: Progress, architecture: ArchitectureNa
         target: join(directory, 'root'),
       }),
   };
-  const root = join(await cachedAsset(asset, progress), 'root');
+  const root = join(await cachedAsset(asset), 'root');
   const libraries = join(root, 'usr/lib/x86_64-linux-gnu');
   return {
     command: [

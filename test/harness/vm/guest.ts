@@ -90,10 +90,8 @@ export function guestCpus(scope: SuiteScope): number {
 export async function runInGuest(options: GuestOptions): Promise<GuestResult> {
   const { architecture = 'amd64' } = options;
   const [qemu, kernel, disk] = await Promise.all([
-    qemuAsset(printProgress, architecture),
-    options.kernel === 'clang'
-      ? clangKernelAsset(printProgress)
-      : kernelAsset(options.kernel, printProgress, architecture),
+    qemuAsset(architecture),
+    options.kernel === 'clang' ? clangKernelAsset() : kernelAsset(options.kernel, architecture),
     guestDisk(options, architecture),
   ]);
   const mark = `@guest-${randomBytes(MARK_BYTES).toString('hex')}`;
@@ -152,5 +150,5 @@ async function guestDisk(options: GuestOptions, architecture: ArchitectureName):
   const suite = options.containerdVersion === '1.7' ? 'trixie' : 'forky';
   const images = options.containerd === true ? await buildTestImages(printProgress, architecture) : [];
   const kind = images.length === 0 ? 'disk' : 'disk-with-images';
-  return await diskAsset(images, printProgress, kind, { suite, architecture });
+  return await diskAsset(images, kind, { suite, architecture });
 }

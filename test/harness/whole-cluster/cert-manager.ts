@@ -8,7 +8,6 @@ import { readBusybox } from '../images/busybox.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import type { ImageTar } from '../vm/image-import.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 const SOURCE = join(import.meta.dirname, 'cert-manager');
 const CERT_MANAGER = 'github.com/cert-manager/cert-manager';
@@ -45,7 +44,7 @@ export async function certManagerDirectory(): Promise<string> {
     async make(directory) {
       const source = join(directory, 'source');
       await cp(SOURCE, source, { recursive: true });
-      const go = await goToolchain(printProgress);
+      const go = await goToolchain();
       const programs = { 'cert-manager': '.', ...DRIVER_PROGRAMS };
       const list = async (...args: readonly string[]): Promise<string> =>
         (await runHostCommand([go, 'list', '-mod=mod', ...args], { cwd: source })).trim();
@@ -65,7 +64,7 @@ export async function certManagerDirectory(): Promise<string> {
       await rm(source, { recursive: true });
     },
   };
-  return await cachedAsset(asset, printProgress);
+  return await cachedAsset(asset);
 }
 
 /** Builds the images that the CSI driver's chart names. */

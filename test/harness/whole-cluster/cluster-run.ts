@@ -145,18 +145,18 @@ export async function prepareWholeCluster(needs: SuiteNeeds = {}): Promise<Reado
     [KUBERNETES_VARIABLE]: kubernetes,
     // The node gets an additional slot. Waiting for other guests would use up its time to become ready.
     RUNTIME_ENFORCER_GUESTS: String(guestSlots() + 1),
-    ...(newestContainerd && { [CONTAINERD_VARIABLE]: await containerdBinaries(printProgress) }),
+    ...(newestContainerd && { [CONTAINERD_VARIABLE]: await containerdBinaries() }),
   };
 }
 
 /** Fetches the programs that a cluster needs on the host. */
 export async function preparePrograms(kubernetes = testedKubernetesVersion()): Promise<void> {
-  await etcdBinaries(printProgress);
-  for (const program of PROGRAMS) await kubernetesBinary(program, printProgress, kubernetes);
-  await helmBinary(printProgress);
-  await qemuAsset(printProgress);
-  await kernelAsset('6.12', printProgress);
-  await prometheusBinary(printProgress);
+  await etcdBinaries();
+  for (const program of PROGRAMS) await kubernetesBinary(program, kubernetes);
+  await helmBinary();
+  await qemuAsset();
+  await kernelAsset('6.12');
+  await prometheusBinary();
   await packagePlugin();
 }
 
@@ -188,7 +188,7 @@ async function nodeDisk({
     for (const release of released ?? []) images.push(...(await buildRelease(release)).images);
     if (nextAgent) images.push(await createNextAgentImage(join(directory, 'next-agent')));
     const system = { ...DEFAULT_SYSTEM, hasJournal: needs.hasJournal === true };
-    return await diskAsset(images, printProgress, 'e2e-disk', system);
+    return await diskAsset(images, 'e2e-disk', system);
   } finally {
     await rm(directory, { recursive: true, force: true });
   }

@@ -4,7 +4,6 @@ import { hostArchitecture } from '../../../tools/host/architecture.ts';
 import { createImageLayer, createOciImage } from '../../../tools/release/images/oci-image.ts';
 import { collectorBinary } from '../telemetry/collector-binary.ts';
 import type { ImageTar } from '../vm/image-import.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 export const COLLECTOR_REPOSITORY = 'test.local/opentelemetry-collector';
 export const COLLECTOR_TAG = '1';
@@ -12,7 +11,7 @@ export const COLLECTOR_TAG = '1';
 /** Builds a single-binary image of a collector that supports the bundled configuration. */
 export async function createCollectorImage(directory: string): Promise<ImageTar> {
   const ref = `${COLLECTOR_REPOSITORY}:${COLLECTOR_TAG}`;
-  const content = await readFile(await collectorBinary(printProgress));
+  const content = await readFile(await collectorBinary());
   const layer = await createImageLayer([{ kind: 'file', path: 'otelcol', mode: 0o755, content }], 'none');
   const { tar } = await createOciImage(ref, hostArchitecture(), [layer], {
     entrypoint: ['/otelcol'],

@@ -1,6 +1,5 @@
 import { buildGoPrograms } from '../../../tools/host/go-programs.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
-import type { Progress } from '../../../tools/host/progress.ts';
 
 /** Newer than Debian's: its NRI validator can require a plugin. */
 export const NEWEST_CONTAINERD = '2.4.2';
@@ -14,7 +13,7 @@ const RECIPE = '1';
  * @returns the directory that holds both programs and nothing else
  * @throws HostCommandError with the compiler output
  */
-export async function containerdBinaries(progress: Progress): Promise<string> {
+export async function containerdBinaries(): Promise<string> {
   const asset: Asset = {
     kind: 'containerd',
     key: contentKey([RECIPE, NEWEST_CONTAINERD]),
@@ -23,8 +22,7 @@ export async function containerdBinaries(progress: Progress): Promise<string> {
       await buildGoPrograms(
         { module: MODULE, version: NEWEST_CONTAINERD, programs: PROGRAMS, kind: 'build' },
         directory,
-        progress,
       ),
   };
-  return await cachedAsset(asset, progress);
+  return await cachedAsset(asset);
 }

@@ -5,7 +5,6 @@ import { eventually } from '../runner/eventually.ts';
 import { logIfFailed } from '../runner/failed-commands.ts';
 import { bundleForGuest } from '../vm/guest-bundle.ts';
 import { COARSE_TIMERS, type GuestOptions, runInGuest } from '../vm/guest.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { NODE_ADDRESS, TAP } from './cluster-network.ts';
 import { CONTROL_PORT, createNodeFiles, type KubeletCredentials, SUPERVISOR } from './node-files.ts';
 import type { NodeCommandResult } from './node-supervisor.ts';
@@ -58,7 +57,7 @@ export async function startGuestNode(
   containerd: string | undefined,
   credentials: KubeletCredentials,
 ): Promise<GuestNode> {
-  const payload = createNodeFiles(await kubernetesBinary('kubelet', printProgress), containerd, credentials);
+  const payload = createNodeFiles(await kubernetesBinary('kubelet'), containerd, credentials);
   return await startSupervisedGuest({ disk, payload, memoryMib: MEMORY_MIB });
 }
 

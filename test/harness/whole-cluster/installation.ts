@@ -4,7 +4,6 @@ import { parse } from 'yaml';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { CHART } from '../../../tools/host/repository.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { COLLECTOR_REPOSITORY, COLLECTOR_TAG } from './collector-image.ts';
 import type { WholeCluster } from './whole-cluster.ts';
 
@@ -43,7 +42,7 @@ function resources(memory: string): object {
 /** Runs helm as the cluster administrator. @throws HostCommandError if it fails */
 export async function helm(cluster: Pick<WholeCluster, 'user'>, ...args: readonly string[]): Promise<string> {
   const { directory } = cluster.user;
-  const program = await helmBinary(printProgress);
+  const program = await helmBinary();
   const env = { HOME: directory, KUBECONFIG: join(directory, 'config') };
   return await runHostCommand([program, '--namespace', NAMESPACE, ...args], { env });
 }

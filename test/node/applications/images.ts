@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { bootstrapDebian } from '../../../tools/host/debian.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { DEBIAN_SUITE } from '../../../tools/release/images/debian-packages.ts';
 import { createOciImage, toLayer } from '../../../tools/release/images/oci-image.ts';
 import type { Application } from '../../harness/images/application-clients.ts';
@@ -47,7 +46,7 @@ export async function buildFromRecipe(
   };
   const key = contentKey([DEBIAN_SUITE, JSON.stringify([PATH, EXCLUDED, BASE, recipe, image, port])]);
   const title = `the image of ${name}`;
-  const directory = await cachedAsset({ kind: `application-${name}`, key, title, make }, printProgress);
+  const directory = await cachedAsset({ kind: `application-${name}`, key, title, make });
   return { ref: image, tarPath: join(directory, 'image.tar') };
 }
 
@@ -60,7 +59,7 @@ export async function buildInjection(): Promise<string> {
   };
   const key = contentKey([await readFile(source)]);
   const asset = { kind: 'injection', key, title: 'the library with a command injection', make };
-  return join(await cachedAsset(asset, printProgress), 'injection.so');
+  return join(await cachedAsset(asset), 'injection.so');
 }
 
 async function createLayer(recipe: Recipe, directory: string): Promise<Buffer> {

@@ -4,7 +4,6 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { describeError } from '@runtime-enforcer/api/base/errors';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { type Application, APPLICATIONS as COMMON } from '../../harness/images/application-clients.ts';
@@ -91,7 +90,7 @@ function selectByName<Each extends Application>(applications: readonly Each[]): 
 }
 
 async function withDisk(images: readonly ImageTar[], kind: string): Promise<Assets> {
-  return { images, disk: await diskAsset([...(await buildTestImages()), ...images], printProgress, kind) };
+  return { images, disk: await diskAsset([...(await buildTestImages()), ...images], kind) };
 }
 
 async function runPart(part: string, { images, disk }: Assets, report: SuiteReport): Promise<void> {

@@ -20,7 +20,6 @@ import type { PayloadItem } from '../../harness/vm/guest-initramfs.ts';
 import { guestSlots } from '../../harness/vm/guest-process.ts';
 import { type GuestSuiteOptions, runGuestSuite } from '../../harness/vm/guest-suite.ts';
 import { guestCpus, runInGuest } from '../../harness/vm/guest.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { createRunDirectory } from '../../harness/vm/run-directory.ts';
 import { programPayload } from '../../harness/kernel/program-payload.ts';
 
@@ -90,7 +89,7 @@ export const run: RunSuite = async (report, scope) => {
     runtime: boots.some(({ directory }) => directory === 'runtime')
       ? [
           ...(await toArm64Payload(await agentPayload())),
-          { path: GATE_IN_GUEST, source: await buildGate(ARM64, printProgress) },
+          { path: GATE_IN_GUEST, source: await buildGate(ARM64) },
         ]
       : [],
   };
@@ -123,7 +122,7 @@ export const run: RunSuite = async (report, scope) => {
 async function toArm64Payload(payload: readonly PayloadItem[]): Promise<readonly PayloadItem[]> {
   const builds: Readonly<Record<string, PayloadItem['source']>> = {
     ...(await buildGuestPrograms('arm64')),
-    [ADDON_FILE]: await crossBuildAddon(ARM64, printProgress),
+    [ADDON_FILE]: await crossBuildAddon(ARM64),
     busybox: await readBusybox('arm64'),
   };
   return payload.map((item) => ({ ...item, source: builds[basename(item.path)] ?? item.source }));
@@ -145,7 +144,7 @@ async function testImages(): Promise<void> {
     const { exitCode, output } = await runInGuest({
       ...GUEST,
       containerd: true,
-      disk: await diskAsset(images, printProgress, 'product-disk', { suite: 'forky', architecture: 'arm64' }),
+      disk: await diskAsset(images, 'product-disk', { suite: 'forky', architecture: 'arm64' }),
       payload: [],
       command: ['sh', '-ec', script.join('\n')],
     });

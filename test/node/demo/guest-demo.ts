@@ -2,7 +2,6 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { AGENT_PROGRAM } from '../../harness/runtime/agent-process.ts';
 import { agentPayload } from '../../harness/runtime/agent-payload.ts';
 import { bundleForGuest } from '../../harness/vm/guest-bundle.ts';
@@ -50,5 +49,5 @@ async function buildReportServer(): Promise<string> {
   };
   const key = contentKey([await readFile(source)]);
   const asset = { kind: 'report-server', key, title: "the demo's web application", make };
-  return join(await cachedAsset(asset, printProgress), 'server');
+  return join(await cachedAsset(asset), 'server');
 }

@@ -8,7 +8,6 @@ import type { RunSuite } from '../../harness/runner/report.ts';
 import { diskAsset } from '../../harness/vm/assets-disk.ts';
 import { runGuestSuite } from '../../harness/vm/guest-suite.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { NODE_BINARY, REPOSITORY } from '../../../tools/host/repository.ts';
 import { createRunDirectory } from '../../harness/vm/run-directory.ts';
 import {
@@ -44,7 +43,7 @@ export const run: RunSuite = async (report) => {
       {
         kernel: '6.12',
         containerd: true,
-        disk: await diskAsset([...(await buildTestImages()), ...images], printProgress, 'disk-for-drafts'),
+        disk: await diskAsset([...(await buildTestImages()), ...images], 'disk-for-drafts'),
         payload,
         files: [join(import.meta.dirname, 'drafts.guest.test.ts')],
         timeoutMs: GUEST_BUDGET_MS,

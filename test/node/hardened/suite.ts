@@ -89,7 +89,7 @@ async function buildDisk(): Promise<{ disk: string; agentImage: string }> {
     );
     const images = [...(await buildTestImages()), await buildWorkloadImage(directory), agent];
     const system = { ...DEFAULT_SYSTEM, hasSecurityModules: true } as const;
-    return { disk: await diskAsset(images, printProgress, 'hardened-disk', system), agentImage: agent.ref };
+    return { disk: await diskAsset(images, 'hardened-disk', system), agentImage: agent.ref };
   } finally {
     await rm(directory, { recursive: true, force: true });
   }

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { unpackUpstreamSource } from '../../../tools/host/debian.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 const SUITE = 'trixie';
 /** Without optimisation, the build takes half as long. */
@@ -45,5 +44,5 @@ export async function coreutilsSingle(): Promise<string> {
       await rm(work, { recursive: true });
     },
   };
-  return join(await cachedAsset(asset, printProgress), 'coreutils');
+  return join(await cachedAsset(asset), 'coreutils');
 }

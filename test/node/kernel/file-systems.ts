@@ -2,7 +2,6 @@ import { rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 
 const ARCHIVE = 'file-systems.tar';
 const EXT4 = ['mke2fs', '-q', '-t', 'ext4', '-b', '4096', '-O', '^has_journal'] as const;
@@ -30,5 +29,5 @@ export async function emptyFileSystems(): Promise<string> {
       for (const name of Object.keys(IMAGES)) await rm(join(cwd, name));
     },
   };
-  return join(await cachedAsset(asset, printProgress), ARCHIVE);
+  return join(await cachedAsset(asset), ARCHIVE);
 }

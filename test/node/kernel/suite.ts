@@ -10,7 +10,6 @@ import type { PayloadItem } from '../../harness/vm/guest-initramfs.ts';
 import { guestSlots } from '../../harness/vm/guest-process.ts';
 import { type GuestSuiteOptions, runGuestSuite } from '../../harness/vm/guest-suite.ts';
 import { guestCpus } from '../../harness/vm/guest.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { programPayload, releasesPayload } from '../../harness/kernel/program-payload.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { coreutilsSingle } from './coreutils-single.ts';
@@ -192,7 +191,7 @@ export const run: RunSuite = async (report, scope) => {
 /** The libbpf of the agent's image. The guest's own is newer and accepts relocations that this one rejects. */
 async function imageLibbpf(): Promise<PayloadItem> {
   const architecture = architectureNamed('amd64');
-  const directory = (await debianPackages(architecture, printProgress)).directoryOf('libbpf1');
+  const directory = (await debianPackages(architecture)).directoryOf('libbpf1');
   const source = await readFile(join(directory, architecture.libraryDirectory, 'libbpf.so.1'));
   return { path: `${LIBRARIES}/libbpf.so.1`, source };
 }

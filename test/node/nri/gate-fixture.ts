@@ -7,7 +7,6 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { REFUSAL_PHRASE } from '@runtime-enforcer/api/resources/container-event';
 import { expect, onTestFinished } from 'vitest';
 import { hostArchitecture } from '../../../tools/host/architecture.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { buildGate } from '../../../tools/release/images/gate-build.ts';
 import { GateNode, HOST_FILE } from '../../harness/gate/gate-node.ts';
 import { nriRuntimeBinary, type NriVersion } from '../../harness/nri-runtime/nri-runtime-binary.ts';
@@ -18,7 +17,7 @@ import {
   startNriRuntime,
 } from '../../harness/nri-runtime/nri-runtime.ts';
 
-export const GATE_PROGRAM = await buildGate(hostArchitecture(), printProgress);
+export const GATE_PROGRAM = await buildGate(hostArchitecture());
 export const NRI_SOCKET = '/var/run/nri/nri.sock';
 export const WEB: GatedPolicy = {
   namespace: 'shop',
@@ -95,7 +94,7 @@ export async function startRuntime(
   options: Partial<NriRuntimeOptions> & { version?: NriVersion; launches?: true } = {},
 ): Promise<GatedRuntime> {
   const runtime = await startNriRuntime({
-    program: await nriRuntimeBinary(options.version ?? '0.12.5', printProgress),
+    program: await nriRuntimeBinary(options.version ?? '0.12.5'),
     socketPath: node.path(NRI_SOCKET),
     requestTimeoutMs: 60_000,
     ...(options.launches && { pluginDirectory: node.path(dirname(HOST_FILE)) }),

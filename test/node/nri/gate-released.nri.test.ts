@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { GATE_LASTING_DIRECTORY } from '@runtime-enforcer/agent/gate/gate-files';
 import { expect, it, onTestFinished } from 'vitest';
 import { hostArchitecture } from '../../../tools/host/architecture.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { buildGate } from '../../../tools/release/images/gate-build.ts';
 import { GateNode } from '../../harness/gate/gate-node.ts';
 import { releasedSources } from '../../harness/released/released-sources.ts';
@@ -34,7 +33,7 @@ it.each(WITH_GATE)('the gate decides by the list that $name stored', async ({ na
 });
 
 it('the gate of the last release reads the new list, and passes its connection to the new gate and back', async () => {
-  const program = await buildGate(hostArchitecture(), printProgress, await releasedSources(LAST_RELEASE));
+  const program = await buildGate(hostArchitecture(), await releasedSources(LAST_RELEASE));
   const node = await createNode();
   const released = new GateNode(program, node.path('/'));
   onTestFinished(() => released.stop());

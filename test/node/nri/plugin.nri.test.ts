@@ -8,7 +8,6 @@ import { createNriPlugin, type NriPlugin } from '@runtime-enforcer/agent/nri/plu
 import { readRuntimeIdentity } from '@runtime-enforcer/agent/nri/runtime-identity';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { eventually } from '../../harness/runner/eventually.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import {
   type NriRuntime,
   type NriRuntimeOptions,
@@ -44,7 +43,7 @@ describe.each(Object.keys(NRI_MODULES) as NriVersion[])(
     };
     let program = '';
     beforeAll(async () => {
-      program = await nriRuntimeBinary(version, printProgress);
+      program = await nriRuntimeBinary(version);
     }, BUILD_BUDGET_MS);
 
     let directory = '';

@@ -3,7 +3,6 @@ import type { RunSuite } from '../../harness/runner/report.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
 import { hostArchitecture } from '../../../tools/host/architecture.ts';
 import { buildGate } from '../../../tools/release/images/gate-build.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import {
   NRI_MODULES,
   nriRuntimeBinary,
@@ -16,8 +15,8 @@ import {
  */
 export const run: RunSuite = async (report) => {
   for (const version of Object.keys(NRI_MODULES) as NriVersion[]) {
-    await nriRuntimeBinary(version, printProgress);
+    await nriRuntimeBinary(version);
   }
-  await buildGate(hostArchitecture(), printProgress);
+  await buildGate(hostArchitecture());
   return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')]);
 };

@@ -13,7 +13,6 @@ import { guestSlots } from '../../harness/vm/guest-process.ts';
 import { type GuestSuiteOptions, runGuestSuite } from '../../harness/vm/guest-suite.ts';
 import { guestCpus } from '../../harness/vm/guest.ts';
 import { KERNEL_SERIES } from '../../harness/vm/kernel-series.ts';
-import { printProgress } from '../../../tools/host/progress.ts';
 import { agentPayload } from '../../harness/runtime/agent-payload.ts';
 import { architectureNamed } from '../../../tools/host/architecture.ts';
 import { buildGate } from '../../../tools/release/images/gate-build.ts';
@@ -135,13 +134,13 @@ async function runBoots(all: readonly Boot[], scope: SuiteScope, report: SuiteRe
 async function runtimePayload(suites: readonly string[]): Promise<readonly PayloadItem[]> {
   const payload: PayloadItem[] = [];
   if (suites.some((suite) => suite.startsWith('gate'))) {
-    payload.push({ path: GATE_IN_GUEST, source: await buildGate(architectureNamed('amd64'), printProgress) });
+    payload.push({ path: GATE_IN_GUEST, source: await buildGate(architectureNamed('amd64')) });
   }
   if (suites.some((suite) => suite.endsWith('crio'))) {
-    payload.push({ path: NRI_RUNTIME_PROGRAM, source: await nriRuntimeBinary('0.11.0', printProgress) });
+    payload.push({ path: NRI_RUNTIME_PROGRAM, source: await nriRuntimeBinary('0.11.0') });
   }
   if (suites.includes('conditions')) {
-    const source = await packagedGoProgram('github.com/opencontainers/runc', '1.4.1', printProgress);
+    const source = await packagedGoProgram('github.com/opencontainers/runc', '1.4.1');
     payload.push({ path: '/run/payload/runc-1.4', source });
   }
   if (suites.includes('gvisor')) {
@@ -157,7 +156,7 @@ async function runtimePayload(suites: readonly string[]): Promise<readonly Paylo
     };
     payload.push({
       path: '/run/payload/runsc',
-      source: join(await cachedAsset(asset, printProgress), 'usr/bin/runsc'),
+      source: join(await cachedAsset(asset), 'usr/bin/runsc'),
     });
   }
   return payload;

@@ -12,7 +12,6 @@ import { bundleProgram } from '../bundle/program-bundle.ts';
 import { writeTarGz } from '../bundle/archive.ts';
 import { licenseTexts } from '../bundle/licenses.ts';
 import { runHostCommand } from '../../host/host-command.ts';
-import { printProgress } from '../../host/progress.ts';
 import { REPOSITORY } from '../../host/repository.ts';
 import { AGENT } from '../bundle/agent-program.ts';
 
@@ -70,11 +69,11 @@ export async function buildHostPackages(
 
 /** Writes the files that the Debian package and the archive have in common, and returns their bill of materials. */
 async function writeProgram(directory: string, architecture: Architecture): Promise<string> {
-  const agent = await withAddonFor(AGENT, architecture, printProgress);
+  const agent = await withAddonFor(AGENT, architecture);
   const packages = await bundleProgram(agent, join(directory, LIBRARY), {
     isForThisNode: architecture.name === hostArchitecture().name,
   });
-  const node = await nodeRuntime(architecture, printProgress);
+  const node = await nodeRuntime(architecture);
   await cp(node.program, join(directory, LIBRARY, 'node'));
   const documents = join(directory, 'share/doc', NAME);
   await writeText(join(documents, 'THIRD-PARTY-LICENSES'), await licenseTexts(packages));

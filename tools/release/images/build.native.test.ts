@@ -19,7 +19,6 @@ beforeAll(async () => {
     architecture: hostArchitecture(),
     repository: 'localhost/runtime-enforcer',
     directory,
-    progress: () => undefined,
   });
 });
 afterAll(async () => await rm(directory, { recursive: true }));

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import manifest from '../../../package.json' with { type: 'json' };
-import { printProgress, type Progress } from '../../host/progress.ts';
+import { printProgress } from '../../host/progress.ts';
 import { type Architecture, hostArchitecture } from '../../host/architecture.ts';
 import { createBaseLayer, CA_CERTIFICATES, NODE_IN_IMAGE, createNodeLayer } from './base-layer.ts';
 import { createBillOfMaterials } from './bill-of-materials.ts';
@@ -27,7 +27,6 @@ export interface BuildOptions {
   readonly repository: string;
   /** The output directory. */
   readonly directory: string;
-  readonly progress?: Progress;
 }
 
 export interface BuiltImage {
@@ -51,21 +50,21 @@ export interface BuiltImage {
  */
 export async function buildImages(
   programs: readonly ImageProgram[],
-  { architecture, repository, directory, progress = printProgress }: BuildOptions,
+  { architecture, repository, directory }: BuildOptions,
 ): Promise<readonly BuiltImage[]> {
   await mkdir(directory, { recursive: true });
-  const packages = await debianPackages(architecture, progress);
-  const node = await nodeRuntime(architecture, progress);
+  const packages = await debianPackages(architecture);
+  const node = await nodeRuntime(architecture);
   const base = await createBaseLayer(node, architecture, packages);
   const parts = [];
   for (const image of programs) {
-    progress(`bundling the ${image.program.name}`);
-    const program = await withAddonFor(image.program, architecture, progress);
-    const gate = image.hasGate === true ? await buildGate(architecture, progress) : undefined;
+    printProgress(`bundling the ${image.program.name}`);
+    const program = await withAddonFor(image.program, architecture);
+    const gate = image.hasGate === true ? await buildGate(architecture) : undefined;
     const part = await programPart({ program, gate }, architecture, packages, base.packages, node.version);
     parts.push({ ...image, ...part });
   }
-  progress(`compressing the layers for ${architecture.name}`);
+  printProgress(`compressing the layers for ${architecture.name}`);
   const shared = [
     await createImageLayer(base.entries, 'gzip'),
     await createImageLayer(await createNodeLayer(node), 'gzip'),
@@ -106,15 +105,11 @@ export async function buildImages(
  * Returns the program with its native addon built for the given architecture. No other file needs a cross build,
  * because the BPF objects are the same on amd64 and arm64.
  */
-export async function withAddonFor(
-  program: Program,
-  architecture: Architecture,
-  progress: Progress,
-): Promise<Program> {
+export async function withAddonFor(program: Program, architecture: Architecture): Promise<Program> {
   if (architecture.name === hostArchitecture().name) return program;
   const builtFiles = await Promise.all(
     program.builtFiles.map(async (file) =>
-      file.endsWith(ADDON_FILE) ? await crossBuildAddon(architecture, progress) : file,
+      file.endsWith(ADDON_FILE) ? await crossBuildAddon(architecture) : file,
     ),
   );
   return { ...program, builtFiles };

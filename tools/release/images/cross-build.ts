@@ -2,7 +2,6 @@ import { cp, mkdir, readdir, readFile, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../host/cache.ts';
 import { runHostCommand } from '../../host/host-command.ts';
-import type { Progress } from '../../host/progress.ts';
 import { REPOSITORY } from '../../host/repository.ts';
 import type { Architecture } from '../../host/architecture.ts';
 import { debianPackages } from './debian-packages.ts';
@@ -30,10 +29,14 @@ interface CrossBuild {
  * @returns the `build` directory
  * @throws Error when the compiler is missing or fails
  */
-export async function crossBuild(
-  { name, sources, architecture, inputs = [], libraries = {}, variables = [] }: CrossBuild,
-  progress: Progress,
-): Promise<string> {
+export async function crossBuild({
+  name,
+  sources,
+  architecture,
+  inputs = [],
+  libraries = {},
+  variables = [],
+}: CrossBuild): Promise<string> {
   const { triplet } = architecture;
   const compiler = await runHostCommand([`${triplet}-g++`, '--version']).catch((cause: unknown) => {
     const remedy = `apt-get install g++-${triplet.replace('_', '-')}`;
@@ -75,12 +78,12 @@ export async function crossBuild(
       );
     },
   };
-  return join(await cachedAsset(asset, progress), 'build');
+  return join(await cachedAsset(asset), 'build');
 }
 
 /** Builds the agent's addon for another architecture, linked against the libbpf of its image. Returns its path. */
-export async function crossBuildAddon(architecture: Architecture, progress: Progress): Promise<string> {
-  const libbpf = (await debianPackages(architecture, progress)).directoryOf('libbpf1');
+export async function crossBuildAddon(architecture: Architecture): Promise<string> {
+  const libbpf = (await debianPackages(architecture)).directoryOf('libbpf1');
   const inputs = await Promise.all(
     ['node-addon-api', 'node-api-headers'].map(
       async (name) => await readFile(join(REPOSITORY, 'node_modules', name, 'package.json'), 'utf8'),
@@ -88,8 +91,5 @@ export async function crossBuildAddon(architecture: Architecture, progress: Prog
   );
   const libraries = { 'libbpf.so': join(libbpf, architecture.libraryDirectory, 'libbpf.so.1') };
   const sources = join(REPOSITORY, 'agent/native');
-  return join(
-    await crossBuild({ name: 'addon', sources, architecture, inputs, libraries }, progress),
-    ADDON_FILE,
-  );
+  return join(await crossBuild({ name: 'addon', sources, architecture, inputs, libraries }), ADDON_FILE);
 }

@@ -2,7 +2,6 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../host/cache.ts';
 import { type DebianPackage, openPrivateApt } from '../../host/debian.ts';
-import type { Progress } from '../../host/progress.ts';
 import type { Architecture } from '../../host/architecture.ts';
 
 const RECIPE = '1';
@@ -37,10 +36,9 @@ export interface UnpackedPackages {
  * Downloads and unpacks the Debian packages that the images are made from. The packages stay cached, so to get Debian's
  * updates, set RUNTIME_ENFORCER_REFRESH_IMAGES to any new value, such as today's date.
  */
-export async function debianPackages(
-  { name: architecture }: Pick<Architecture, 'name'>,
-  progress: Progress,
-): Promise<UnpackedPackages> {
+export async function debianPackages({
+  name: architecture,
+}: Pick<Architecture, 'name'>): Promise<UnpackedPackages> {
   const refresh = process.env['RUNTIME_ENFORCER_REFRESH_IMAGES'] ?? '';
   const asset: Asset = {
     kind: `image-packages-${architecture}`,
@@ -56,7 +54,7 @@ export async function debianPackages(
       await writeFile(join(directory, PACKAGE_LIST), JSON.stringify(inOrder));
     },
   };
-  const directory = await cachedAsset(asset, progress);
+  const directory = await cachedAsset(asset);
   const packages = JSON.parse(await readFile(join(directory, PACKAGE_LIST), 'utf8')) as DebianPackage[];
   return {
     packages,

@@ -2,7 +2,6 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../host/cache.ts';
 import { runHostCommand } from '../../host/host-command.ts';
-import type { Progress } from '../../host/progress.ts';
 import type { Architecture } from '../../host/architecture.ts';
 
 const RECIPE = '1';
@@ -21,10 +20,7 @@ export interface NodeRuntime {
 }
 
 /** Downloads from npm the Node.js version that runs this script, for the given architecture, and strips its symbols. */
-export async function nodeRuntime(
-  { nodePackage }: Pick<Architecture, 'nodePackage'>,
-  progress: Progress,
-): Promise<NodeRuntime> {
+export async function nodeRuntime({ nodePackage }: Pick<Architecture, 'nodePackage'>): Promise<NodeRuntime> {
   const version = process.versions.node;
   const asset: Asset = {
     kind: `image-${nodePackage}`,
@@ -39,6 +35,6 @@ export async function nodeRuntime(
       await runHostCommand(['llvm-strip', join(directory, 'bin/node')]);
     },
   };
-  const directory = await cachedAsset(asset, progress);
+  const directory = await cachedAsset(asset);
   return { version, program: join(directory, 'bin/node'), license: join(directory, 'LICENSE') };
 }

@@ -3,7 +3,6 @@ import { chmod, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { goInstall } from '../../host/go-install.ts';
-import { printProgress } from '../../host/progress.ts';
 import type { NodeRelease } from './node-release.ts';
 import { hostPlatform, type Platform, platformName } from './platform.ts';
 
@@ -49,7 +48,7 @@ export async function createExecutable(
 
 /** Signs a Mach-O file without a certificate. macOS on arm64 kills a program that has no signature. */
 async function signAdHoc(executable: string): Promise<void> {
-  const quill = await goInstall('github.com/anchore/quill/cmd/quill', 'v0.7.1', printProgress);
+  const quill = await goInstall('github.com/anchore/quill/cmd/quill', 'v0.7.1');
   await run(quill, ['sign', '--ad-hoc', executable]);
 }
 

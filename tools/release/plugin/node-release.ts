@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../host/cache.ts';
 import { runHostCommand } from '../../host/host-command.ts';
-import { printProgress } from '../../host/progress.ts';
 import { executableName, hostPlatform, type Platform } from './platform.ts';
 
 /**
@@ -63,6 +62,6 @@ async function fetchNode({ nodePackage }: Platform, version: string): Promise<st
       await runHostCommand(['npm', 'install', ...flags, `${nodePackage}@${version}`]);
     },
   };
-  const directory = await cachedAsset(asset, printProgress);
+  const directory = await cachedAsset(asset);
   return join(directory, 'node_modules', nodePackage);
 }
