@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { isMap, isScalar, parseDocument, type YAMLMap } from 'yaml';
 import { CHART } from '../host/repository.ts';
 import type { SchemaNode } from './resource-definitions.ts';
+import { wrapHelpText } from '@runtime-enforcer/kubectl-plugin/cli/help';
 
 const HEADER = `# The default values of the chart. README.md also lists the values that have no default, and explains how the
 # values under global, under common and under each component are combined.
@@ -38,28 +39,15 @@ function describeGroup(group: YAMLMap, schema: SchemaNode, depth: number): void 
     const isEmpty = isMap(value) && value.items.length === 0;
     const keys =
       isEmpty && property.properties ? ` Keys: ${Object.keys(property.properties).join(', ')}.` : '';
-    const lines = wrap(
+    const text = wrapHelpText(
       property.description + describeChoices(property) + keys,
       WIDTH - depth * INDENT - '# '.length,
     );
-    key.commentBefore = lines.map((line) => ` ${line}`).join('\n');
+    key.commentBefore = text.replaceAll(/^/gm, ' ');
     key.spaceBefore = depth === 0 && index > 0;
     if (!isMap(value) || property.properties === undefined) continue;
     // The YAML parser attaches the comment above a map's first key to the map. Clear it, or it would appear twice.
     value.commentBefore = null;
     describeGroup(value, property, depth + 1);
   }
-}
-
-function wrap(text: string, width: number): string[] {
-  const lines: string[] = [];
-  let line = '';
-  for (const word of text.split(' ')) {
-    if (line !== '' && line.length + 1 + word.length > width) {
-      lines.push(line);
-      line = '';
-    }
-    line = line === '' ? word : `${line} ${word}`;
-  }
-  return [...lines, line];
 }

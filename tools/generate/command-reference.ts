@@ -1,5 +1,5 @@
 import type { CommandSpec } from '@runtime-enforcer/kubectl-plugin/cli/command-spec';
-import type { OptionSpec } from '@runtime-enforcer/kubectl-plugin/base/option-spec';
+import { type OptionSpec, longFlagOf } from '@runtime-enforcer/kubectl-plugin/base/option-spec';
 import { escapeMarkdown, toCodeList } from './markdown.ts';
 
 const PROGRAM = 'kubectl runtime-enforcer';
@@ -24,7 +24,7 @@ export function commandReference(root: CommandSpec): string {
  */
 function findCommonOptions(commands: readonly Listed[]): string[] {
   const options = commands.flatMap(({ command }) => command.options ?? []);
-  return Array.from(Map.groupBy(options, longFlag).values()).flatMap((uses) => {
+  return Array.from(Map.groupBy(options, longFlagOf).values()).flatMap((uses) => {
     const [line, alike = []] =
       [...Map.groupBy(uses, optionLine)].toSorted(([, a], [, b]) => b.length - a.length)[0] ?? [];
     return line !== undefined && alike.length >= MIN_COMMANDS_OF_COMMON_OPTION ? [line] : [];
@@ -67,18 +67,14 @@ function section(
 }
 
 function withMainOptionsFirst(options: readonly OptionSpec[], mainFlags: readonly string[]): OptionSpec[] {
-  const main = mainFlags.flatMap((flag) => options.filter((option) => longFlag(option) === flag));
+  const main = mainFlags.flatMap((flag) => options.filter((option) => longFlagOf(option) === flag));
   return [...main, ...options.filter((option) => !main.includes(option))];
 }
 
 function optionLines(options: readonly OptionSpec[], common: readonly string[]): string[] {
   const own = options.map(optionLine).filter((line) => !common.includes(line));
-  const shared = options.filter((option) => common.includes(optionLine(option))).map(longFlag);
+  const shared = options.filter((option) => common.includes(optionLine(option))).map(longFlagOf);
   return shared.length === 0 ? own : [...own, `- [Common options](#commands): ${toCodeList(shared)}`];
-}
-
-function longFlag({ flags }: OptionSpec): string {
-  return /--[\w-]+/.exec(flags)?.[0] ?? flags;
 }
 
 function optionLine({ flags, help }: OptionSpec): string {

@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { mkdir, readdir, rename, rm, stat, utimes } from 'node:fs/promises';
+import { createReadStream, globSync, statSync } from 'node:fs';
+import { mkdir, rename, rm, utimes } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { withFileLock } from './file-lock.ts';
@@ -61,7 +61,7 @@ export async function cachedAsset(asset: Asset, progress: Progress = printProgre
     join(root, 'locks', asset.kind),
     async () => {
       if (await isUsable(directory)) return directory;
-      await removeLeftovers(join(root, 'unfinished'), asset.kind);
+      await removeVersions(join(root, 'unfinished'), asset.kind, 0);
       const unfinished = join(root, 'unfinished', `${asset.kind}-${randomBytes(4).toString('hex')}`);
       await mkdir(unfinished, { recursive: true });
       const start = performance.now();
@@ -73,7 +73,7 @@ export async function cachedAsset(asset: Asset, progress: Progress = printProgre
         await rm(unfinished, { recursive: true, force: true });
       }
       progress(`made ${asset.title} in ${((performance.now() - start) / 1_000).toFixed(1)} s`);
-      await removeOldVersions(root, asset.kind);
+      await removeVersions(root, asset.kind, KEPT_VERSIONS);
       return directory;
     },
     () => progress(`waiting for another process that makes ${asset.title}`),
@@ -90,24 +90,10 @@ async function isUsable(directory: string): Promise<boolean> {
   }
 }
 
-async function removeLeftovers(directory: string, kind: string): Promise<void> {
-  await mkdir(directory, { recursive: true });
-  for (const name of await readdir(directory)) {
-    if (isVersionOf(name, kind)) await rm(join(directory, name), { recursive: true, force: true });
-  }
-}
-
-async function removeOldVersions(root: string, kind: string): Promise<void> {
-  const versions: { path: string; usedMs: number }[] = [];
-  for (const name of await readdir(root)) {
-    if (!isVersionOf(name, kind)) continue;
-    const path = join(root, name);
-    versions.push({ path, usedMs: (await stat(path)).mtimeMs });
-  }
-  versions.sort((left, right) => right.usedMs - left.usedMs);
-  for (const { path } of versions.slice(KEPT_VERSIONS)) await rm(path, { recursive: true, force: true });
-}
-
-function isVersionOf(name: string, kind: string): boolean {
-  return name.startsWith(`${kind}-`) && /^[0-9a-f]+$/.test(name.slice(kind.length + 1));
+/** Deletes the versions of one kind of asset from a directory, except the `kept` versions that were used last. */
+async function removeVersions(directory: string, kind: string, kept: number): Promise<void> {
+  const versions = globSync(`${kind}-+([0-9a-f])`, { cwd: directory })
+    .map((name) => join(directory, name))
+    .toSorted((left, right) => statSync(right).mtimeMs - statSync(left).mtimeMs);
+  for (const path of versions.slice(kept)) await rm(path, { recursive: true, force: true });
 }

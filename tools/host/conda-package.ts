@@ -1,7 +1,7 @@
 import { rename, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from './cache.ts';
-import { goInstall } from './go-install.ts';
+import { goInstall } from './go.ts';
 import { runHostCommand } from './host-command.ts';
 import { printProgress } from './progress.ts';
 

@@ -158,7 +158,7 @@ async function createAptState(
   }
   const sources = join(directory, 'sources.list');
   await writeFile(sources, sourceLines.map((line) => `${line}\n`).join(''));
-  const options = aptOptions({
+  const settings = {
     'Dir::Etc::SourceList': sources,
     'Dir::Etc::SourceParts': '-',
     'Dir::State::Lists': join(directory, 'lists'),
@@ -175,7 +175,8 @@ async function createAptState(
       // Ignore the packages that are installed on the host.
       'Dir::State::Status': '/dev/null',
     }),
-  });
+  };
+  const options = Object.entries(settings).flatMap(([name, value]) => ['-o', `${name}=${value}`]);
   await runHostCommand(['apt-get', '-qq', ...options, 'update']);
   return options;
 }
@@ -189,10 +190,6 @@ function controlField(control: string, name: string): string {
 function sourceLine(mirrors: Mirrors, suite: string): string {
   const mirror = suite.endsWith(SECURITY_SUITE) ? mirrors.security : mirrors.main;
   return `deb [signed-by=${DEBIAN_KEYRING}] ${mirror} ${suite} main`;
-}
-
-function aptOptions(settings: Readonly<Record<string, string>>): string[] {
-  return Object.entries(settings).flatMap(([name, value]) => ['-o', `${name}=${value}`]);
 }
 
 /** Makes a Debian root file system (a directory, or a tar when the name ends in `.tar`). */

@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { text } from 'node:stream/consumers';
 import { withCleanUp } from './clean-up.ts';
 
 const STDERR_TAIL_CHARACTERS = 4_000;
@@ -46,22 +47,14 @@ export async function runHostCommand(
     env: { ...process.env, ...options.env },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  const stdout: Buffer[] = [];
-  let stderr = '';
-  child.stdout.on('data', (chunk: Buffer) => stdout.push(chunk));
-  child.stderr.on('data', (chunk: Buffer) => {
-    stderr = (stderr + chunk.toString()).slice(-STDERR_TAIL_CHARACTERS);
+  const closed = once(child, 'close').catch((cause: unknown) => {
+    throw new HostCommandError(argv, 'cannot be started', '', (cause as Error).message);
   });
-  return await new Promise((resolve, reject) => {
-    child.on('error', (cause) => reject(new HostCommandError(argv, 'cannot be started', '', cause.message)));
-    child.on('close', (code, signal) => {
-      if (code === 0) resolve(Buffer.concat(stdout).toString());
-      else {
-        const reason = signal === null ? `exited with code ${String(code)}` : `was ended by ${signal}`;
-        reject(new HostCommandError(argv, reason, Buffer.concat(stdout).toString(), stderr));
-      }
-    });
-  });
+  const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), closed]);
+  const { exitCode, signalCode } = child;
+  if (exitCode === 0) return stdout;
+  const reason = signalCode === null ? `exited with code ${String(exitCode)}` : `was ended by ${signalCode}`;
+  throw new HostCommandError(argv, reason, stdout, stderr.slice(-STDERR_TAIL_CHARACTERS));
 }
 
 /**

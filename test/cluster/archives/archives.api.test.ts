@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { archiveName } from '../../../tools/release/plugin/krew-manifest.ts';
 import { executableName, platformName, PLATFORMS } from '../../../tools/release/plugin/platform.ts';
-import { goInstall } from '../../../tools/host/go-install.ts';
+import { goInstall } from '../../../tools/host/go.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { NODE_BINARY, REPOSITORY } from '../../../tools/host/repository.ts';
 

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { buildGoPrograms } from '../../../tools/host/go-programs.ts';
+import { buildGoPrograms } from '../../../tools/host/go.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 
 const MODULE = 'sigs.k8s.io/cri-tools';

@@ -10,7 +10,6 @@
 import { join } from 'node:path';
 import { ARCHITECTURES } from '../../../tools/host/architecture.ts';
 import { AGENT } from '../../../tools/release/bundle/agent-program.ts';
-import { withAddonFor } from '../../../tools/release/images/build.ts';
 import { debianPackages } from '../../../tools/release/images/debian-packages.ts';
 import { nodeRuntime } from '../../../tools/release/images/node-runtime.ts';
 import { registryTool } from '../../cluster/registry/registry-server.ts';
@@ -19,6 +18,7 @@ import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
 import { isSelected } from '../../harness/whole-cluster/cluster-run.ts';
 import { withNamespaces } from './namespaces.ts';
 import { dockerRoot, podmanRoot, runcBinary, scannerBinary } from './programs.ts';
+import { withAddonFor } from '../../../tools/release/images/cross-build.ts';
 
 export const run: RunSuite = async (report) => {
   await download();

@@ -2,7 +2,7 @@ import { copyFile, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cachedAsset, contentKey, fileDigest } from '../../../tools/host/cache.ts';
 import { bootstrapDebian } from '../../../tools/host/debian.ts';
-import { goInstall } from '../../../tools/host/go-install.ts';
+import { goInstall } from '../../../tools/host/go.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { NODE_BINARY } from '../../../tools/host/repository.ts';
 import { writeFiles } from '../../harness/images/debian-layer.ts';

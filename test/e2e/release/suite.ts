@@ -5,7 +5,6 @@
 import { join } from 'node:path';
 import { ARCHITECTURES, hostArchitecture } from '../../../tools/host/architecture.ts';
 import { AGENT } from '../../../tools/release/bundle/agent-program.ts';
-import { withAddonFor } from '../../../tools/release/images/build.ts';
 import { nodeRuntime } from '../../../tools/release/images/node-runtime.ts';
 import { registryTool } from '../../cluster/registry/registry-server.ts';
 import { foreignResources } from '../../harness/chart/foreign-resources.ts';
@@ -20,6 +19,7 @@ import {
 import { cosignBinary } from './cosign-binary.ts';
 import { RELEASE_VARIABLE } from './start-release.ts';
 import { LAST_RELEASE, testedReleases } from '../../harness/released/releases.ts';
+import { withAddonFor } from '../../../tools/release/images/cross-build.ts';
 
 /** The README from its installation on, `npm run release`, upgrades, and the build of the images in a container. */
 export const run: RunSuite = async (report) => {

@@ -4,7 +4,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { parse } from 'yaml';
 import { createObject } from '../control-plane/create-object.ts';
-import { goToolchain } from '../../../tools/host/go-toolchain.ts';
+import { goToolchain } from '../../../tools/host/go.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { goMinorVersion } from '../../../tools/host/go-toolchain.ts';
+import { goMinorVersion } from '../../../tools/host/go.ts';
 import { goModFor } from './kubernetes-binary.ts';
 
 describe('goMinorVersion', () => {

@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { unpackCondaProgram } from '../../../tools/host/conda-package.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
-import { goBuild, goModule, type GoModule } from '../../../tools/host/go-build.ts';
-import { goToolchain } from '../../../tools/host/go-toolchain.ts';
+import { goBuild, goModule, type GoModule } from '../../../tools/host/go.ts';
 
 /** The newest Kubernetes that the product is tested with. */
 export const NEWEST_KUBERNETES = '1.37.2';
@@ -68,7 +67,7 @@ export async function kubernetesBinary(
     kind: program,
     key: contentKey([RECIPE, version]),
     title: `${program} ${version} (from source, some minutes)`,
-    make: async (directory) => await build(await goToolchain(), program, version, directory),
+    make: async (directory) => await build(program, version, directory),
   };
   return join(await cachedAsset(asset), program);
 }
@@ -83,13 +82,13 @@ function createPackagedAsset(program: KubernetesProgram): Asset {
   };
 }
 
-async function build(go: string, program: string, version: string, directory: string): Promise<void> {
+async function build(program: string, version: string, directory: string): Promise<void> {
   const source = join(directory, 'source');
   await mkdir(source);
-  const kubernetes = await goModule(go, `${MODULE}@v${version}`, source);
+  const kubernetes = await goModule(`${MODULE}@v${version}`, source);
   await writeFile(join(source, 'go.mod'), goModFor(kubernetes, version));
   const args = ['-ldflags', linkerFlags(version), '-o', join(directory, program), `${MODULE}/cmd/${program}`];
-  await goBuild({ go, directory: source, args, completesModule: true });
+  await goBuild({ directory: source, args, completesModule: true });
   await rm(source, { recursive: true });
 }
 

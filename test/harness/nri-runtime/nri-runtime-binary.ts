@@ -1,7 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { goBuild } from '../../../tools/host/go-build.ts';
-import { goToolchain } from '../../../tools/host/go-toolchain.ts';
+import { goBuild } from '../../../tools/host/go.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 
 /** Go module files by NRI version. Before 0.12, container starts are sent as StateChange. */
@@ -26,11 +25,10 @@ export async function nriRuntimeBinary(version: NriVersion): Promise<string> {
     key: contentKey([RECIPE, ...contents]),
     title: `the runtime side of NRI ${version}`,
     make: async (directory) => {
-      const go = await goToolchain();
       // WebAssembly plugins are unused and would double the size.
       const flags = ['-tags', 'nri_no_wasm', '-modfile', modFile];
       const args = [...flags, '-o', join(directory, PROGRAM), '.'];
-      await goBuild({ go, directory: import.meta.dirname, args });
+      await goBuild({ directory: import.meta.dirname, args });
     },
   };
   return join(await cachedAsset(asset), PROGRAM);

@@ -1,7 +1,6 @@
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { goBuild } from '../../../tools/host/go-build.ts';
-import { goToolchain } from '../../../tools/host/go-toolchain.ts';
+import { goBuild } from '../../../tools/host/go.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 
 const SOURCE = join(import.meta.dirname, 'collector');
@@ -23,9 +22,8 @@ export async function collectorBinary(): Promise<string> {
     make: async (directory) => {
       const source = join(directory, 'source');
       await cp(SOURCE, source, { recursive: true });
-      const go = await goToolchain();
       const args = ['-ldflags', '-s -w', '-o', join(directory, PROGRAM), '.'];
-      await goBuild({ go, directory: source, args });
+      await goBuild({ directory: source, args });
       await rm(source, { recursive: true });
     },
   };

@@ -2,8 +2,7 @@ import { cp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hostArchitecture } from '../../../tools/host/architecture.ts';
 import { createImageLayer, createOciImage } from '../../../tools/release/images/oci-image.ts';
-import { goBuild } from '../../../tools/host/go-build.ts';
-import { goToolchain } from '../../../tools/host/go-toolchain.ts';
+import { goBuild, goToolchain } from '../../../tools/host/go.ts';
 import { readBusybox } from '../images/busybox.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
@@ -52,7 +51,7 @@ export async function certManagerDirectory(): Promise<string> {
       await list('-deps', ...Object.values(programs));
       for (const [name, path] of Object.entries(programs)) {
         const args = [...BUILD_FLAGS, '-o', join(directory, name), path];
-        await goBuild({ go, directory: source, args, completesModule: true });
+        await goBuild({ directory: source, args, completesModule: true });
       }
       for (const [module, from, to] of [
         [CERT_MANAGER, 'deploy/crds', 'crds'],

@@ -1,4 +1,4 @@
-import { buildGoPrograms } from '../../../tools/host/go-programs.ts';
+import { buildGoPrograms } from '../../../tools/host/go.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 
 /** Newer than Debian's: its NRI validator can require a plugin. */

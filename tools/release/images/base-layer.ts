@@ -5,7 +5,7 @@ import type { UnpackedPackages } from './debian-packages.ts';
 import type { NodeRuntime } from './node-runtime.ts';
 import { packageFiles, packagesOf } from './package-files.ts';
 import { type PackagedFile, sharedLibraries } from './shared-libraries.ts';
-import { type TarEntry, withParents } from './tar.ts';
+import { type TarEntry, withParents, fileEntry } from './tar.ts';
 
 export const NODE_IN_IMAGE = '/usr/local/bin/node';
 export const CA_CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
@@ -40,32 +40,28 @@ export async function createBaseLayer(
     { packageName: 'base-files', path: 'etc/debian_version' },
     ...(await commonLicenses(packages)),
     ...(await sharedLibraries([node.program], architecture, packages)),
+    // Including a file of this package makes the image also get that package's licence and version.
+    { packageName: 'ca-certificates', path: 'usr/share/doc/ca-certificates/README.Debian' },
   ];
   const entries: readonly TarEntry[] = [
     ...DIRECTORIES.map((path): TarEntry => ({ kind: 'directory', path, mode: 0o755 })),
     { kind: 'directory', path: 'root', mode: 0o700 },
     { kind: 'directory', path: 'tmp', mode: 0o1777 },
     ...Object.entries(LINKS).map(([path, target]): TarEntry => ({ kind: 'symlink', path, target })),
-    ...Object.entries(TEXT_FILES).map(([path, text]) => file(path, Buffer.from(text))),
-    file(CA_CERTIFICATES.slice(1), await authorities(packages)),
-    ...(await packageFiles([...files, CERTIFICATES_NOTICE], packages)),
+    ...Object.entries(TEXT_FILES).map(([path, text]) => fileEntry(path, text)),
+    fileEntry(CA_CERTIFICATES.slice(1), await authorities(packages)),
+    ...(await packageFiles(files, packages)),
   ];
-  return { entries: withParents(entries), packages: packagesOf([...files, CERTIFICATES_NOTICE]) };
+  return { entries: withParents(entries), packages: packagesOf(files) };
 }
 
 /** Returns the files of the layer that holds Node.js and its licence. npm is not included. */
 export async function createNodeLayer({ program, license }: NodeRuntime): Promise<readonly TarEntry[]> {
   return withParents([
-    { ...file(NODE_IN_IMAGE.slice(1), await readFile(program)), mode: 0o755 },
-    file('usr/share/doc/node/LICENSE', await readFile(license)),
+    fileEntry(NODE_IN_IMAGE.slice(1), await readFile(program), 0o755),
+    fileEntry('usr/share/doc/node/LICENSE', await readFile(license)),
   ]);
 }
-
-/** A file of the package ca-certificates. Including it makes the image also get that package's licence and version. */
-const CERTIFICATES_NOTICE: PackagedFile = {
-  packageName: 'ca-certificates',
-  path: 'usr/share/doc/ca-certificates/README.Debian',
-};
 
 /** Returns the common licence texts, such as the GPL, to which the copyright files of Debian packages refer. */
 async function commonLicenses(packages: UnpackedPackages): Promise<readonly PackagedFile[]> {
@@ -74,15 +70,11 @@ async function commonLicenses(packages: UnpackedPackages): Promise<readonly Pack
 }
 
 /** Returns Mozilla's CA certificates joined into one file, as update-ca-certificates would write it. */
-async function authorities(packages: UnpackedPackages): Promise<Buffer> {
+async function authorities(packages: UnpackedPackages): Promise<string> {
   const directory = join(packages.directoryOf('ca-certificates'), MOZILLA_CERTIFICATES);
   const texts: string[] = [];
   for (const name of (await readdir(directory)).toSorted()) {
     texts.push(`${(await readFile(join(directory, name), 'utf8')).trimEnd()}\n`);
   }
-  return Buffer.from(texts.join(''));
-}
-
-function file(path: string, content: Buffer): Extract<TarEntry, { kind: 'file' }> {
-  return { kind: 'file', path, mode: 0o644, content };
+  return texts.join('');
 }

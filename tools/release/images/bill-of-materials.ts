@@ -1,8 +1,7 @@
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { Enums, Models, Serialize, Spec } from '@cyclonedx/cyclonedx-library';
 import type { DebianPackage } from '../../host/debian.ts';
 import { DEBIAN_SUITE } from './debian-packages.ts';
+import { readPackageManifest } from '../bundle/licenses.ts';
 
 /** The third-party components of an image or a package. */
 export interface Materials {
@@ -78,12 +77,7 @@ function nodeComponent(purlType: 'generic' | 'npm', version: string): Models.Com
 }
 
 async function npmPackage(directory: string): Promise<Models.Component> {
-  const manifest = JSON.parse(await readFile(join(directory, 'package.json'), 'utf8')) as {
-    readonly name: string;
-    readonly version: string;
-    readonly license?: string;
-  };
-  const { name, version, license } = manifest;
+  const { name, version, license } = await readPackageManifest(directory);
   const component = library(name, version, `pkg:npm/${name.replace(/^@/, '%40')}@${purlPart(version)}`);
   if (license !== undefined) component.licenses.add(new Models.LicenseExpression(license));
   return component;

@@ -1,22 +1,16 @@
-import { copyFile, mkdir, mkdtempDisposable, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import manifest from '../../../package.json' with { type: 'json' };
 import { printProgress } from '../../host/progress.ts';
-import { type Architecture, hostArchitecture } from '../../host/architecture.ts';
+import type { Architecture } from '../../host/architecture.ts';
 import { createBaseLayer, CA_CERTIFICATES, NODE_IN_IMAGE, createNodeLayer } from './base-layer.ts';
-import { createBillOfMaterials } from './bill-of-materials.ts';
-import { ADDON_FILE, crossBuildAddon } from './cross-build.ts';
-import { debianPackages, debianRelease, type UnpackedPackages } from './debian-packages.ts';
-import { buildGate, NANOPB_PACKAGE } from './gate-build.ts';
+import { debianPackages } from './debian-packages.ts';
 import { nodeRuntime, NODE_ENVIRONMENT } from './node-runtime.ts';
 import { type ImageDefaults, createImageLayer, createOciImage } from './oci-image.ts';
-import { packageFiles, packageNotice, packagesOf } from './package-files.ts';
-import { bundleProgram, type Program } from '../bundle/program-bundle.ts';
+import type { Program } from '../bundle/program-bundle.ts';
 import { programInImage, createProgramLayer } from './program-layer.ts';
 import type { ImageProgram } from './programs.ts';
-import { sharedLibraries } from './shared-libraries.ts';
 import { withParents } from './tar.ts';
 
 const PATH_IN_IMAGE = '/usr/local/bin:/usr/bin:/bin';
@@ -59,10 +53,7 @@ export async function buildImages(
   const parts = [];
   for (const image of programs) {
     printProgress(`bundling the ${image.program.name}`);
-    const program = await withAddonFor(image.program, architecture);
-    const gate = image.hasGate === true ? await buildGate(architecture) : undefined;
-    const part = await programPart({ program, gate }, architecture, packages, base.packages, node.version);
-    parts.push({ ...image, ...part });
+    parts.push({ ...image, ...(await createProgramLayer(image, architecture, packages, base.packages)) });
   }
   printProgress(`compressing the layers for ${architecture.name}`);
   const shared = [
@@ -101,20 +92,6 @@ export async function buildImages(
   return built;
 }
 
-/**
- * Returns the program with its native addon built for the given architecture. No other file needs a cross build,
- * because the BPF objects are the same on amd64 and arm64.
- */
-export async function withAddonFor(program: Program, architecture: Architecture): Promise<Program> {
-  if (architecture.name === hostArchitecture().name) return program;
-  const builtFiles = await Promise.all(
-    program.builtFiles.map(async (file) =>
-      file.endsWith(ADDON_FILE) ? await crossBuildAddon(architecture) : file,
-    ),
-  );
-  return { ...program, builtFiles };
-}
-
 function imageDefaults(program: Program, userId: number): ImageDefaults {
   return {
     entrypoint: [NODE_IN_IMAGE, ...(program.nodeFlags ?? []), programInImage(program)],
@@ -122,38 +99,4 @@ function imageDefaults(program: Program, userId: number): ImageDefaults {
     environment: { SSL_CERT_FILE: CA_CERTIFICATES, ...NODE_ENVIRONMENT, ...program.environment },
     user: `${userId}:${userId}`,
   };
-}
-
-async function programPart(
-  { program, gate }: { readonly program: Program; readonly gate: string | undefined },
-  architecture: Architecture,
-  packages: UnpackedPackages,
-  basePackages: readonly string[],
-  nodeVersion: string,
-) {
-  await using bundle = await mkdtempDisposable(join(tmpdir(), 'runtime-enforcer-bundle-'));
-  const npmPackages = await bundleProgram(program, bundle.path, {
-    isForThisNode: architecture.name === hostArchitecture().name,
-  });
-  const addons = program.builtFiles.filter((file) => file.endsWith(ADDON_FILE));
-  const libraries = await sharedLibraries(addons, architecture, packages);
-  if (gate !== undefined) await copyFile(gate, join(bundle.path, basename(gate)));
-  const linked = gate === undefined ? [] : [NANOPB_PACKAGE];
-  const debian = [...new Set([...basePackages, ...packagesOf(libraries), ...linked])].toSorted();
-  const bill = await createBillOfMaterials(program.name, PRODUCT_VERSION, {
-    kind: 'image',
-    debian: {
-      release: await debianRelease(packages),
-      packages: packages.packages.filter(({ name }) => debian.includes(name)),
-    },
-    architecture: architecture.name,
-    nodeVersion,
-    npmPackages,
-  });
-  const entries = [
-    ...(await packageFiles(libraries, packages)),
-    ...(await createProgramLayer(program, bundle.path, npmPackages, bill)),
-  ];
-  for (const name of linked) entries.push(...(await packageNotice(name, packages)));
-  return { entries, bill };
 }

@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../host/cache.ts';
 import { runHostCommand } from '../../host/host-command.ts';
 import { REPOSITORY } from '../../host/repository.ts';
-import type { Architecture } from '../../host/architecture.ts';
+import { type Architecture, hostArchitecture } from '../../host/architecture.ts';
 import { debianPackages } from './debian-packages.ts';
+import type { Program } from '../bundle/program-bundle.ts';
 
 const RECIPE = '1';
 export const ADDON_FILE = 'enforcer_native.node';
@@ -92,4 +93,18 @@ export async function crossBuildAddon(architecture: Architecture): Promise<strin
   const libraries = { 'libbpf.so': join(libbpf, architecture.libraryDirectory, 'libbpf.so.1') };
   const sources = join(REPOSITORY, 'agent/native');
   return join(await crossBuild({ name: 'addon', sources, architecture, inputs, libraries }), ADDON_FILE);
+}
+
+/**
+ * Returns the program with its native addon built for the given architecture. No other file needs a cross build,
+ * because the BPF objects are the same on amd64 and arm64.
+ */
+export async function withAddonFor(program: Program, architecture: Architecture): Promise<Program> {
+  if (architecture.name === hostArchitecture().name) return program;
+  const builtFiles = await Promise.all(
+    program.builtFiles.map(async (file) =>
+      file.endsWith(ADDON_FILE) ? await crossBuildAddon(architecture) : file,
+    ),
+  );
+  return { ...program, builtFiles };
 }

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import type { Architecture } from '../../host/architecture.ts';
-import { createTarArchive, type TarEntry } from './tar.ts';
+import { createTarArchive, type TarEntry, fileEntry } from './tar.ts';
 
 const LAYER_TYPE = 'application/vnd.oci.image.layer.v1.tar';
 const CONFIG_TYPE = 'application/vnd.oci.image.config.v1+json';
@@ -78,7 +78,7 @@ export async function createOciImage(
   const add = (mediaType: string, content: Buffer): Descriptor => {
     const digest = digestOf(content);
     const path = blobPath({ digest });
-    blobs.set(path, { kind: 'file', path, mode: 0o644, content });
+    blobs.set(path, fileEntry(path, content));
     return { mediaType, digest, size: content.length };
   };
   const layerDescriptors = layers.map(({ mediaType, content }) => add(mediaType, content));
@@ -109,12 +109,12 @@ export async function createOciImage(
     { Config: blobPath(config), RepoTags: [ref], Layers: layerDescriptors.map(blobPath) },
   ];
   const tar = await createTarArchive([
-    { kind: 'file', path: 'oci-layout', mode: 0o644, content: json({ imageLayoutVersion: '1.0.0' }) },
-    { kind: 'file', path: 'index.json', mode: 0o644, content: index.content },
+    fileEntry('oci-layout', json({ imageLayoutVersion: '1.0.0' })),
+    fileEntry('index.json', index.content),
     { kind: 'directory', path: 'blobs', mode: 0o755 },
     { kind: 'directory', path: 'blobs/sha256', mode: 0o755 },
     ...blobs.values(),
-    { kind: 'file', path: 'manifest.json', mode: 0o644, content: json(dockerManifest) },
+    fileEntry('manifest.json', json(dockerManifest)),
   ]);
   return { digest: manifest.digest, tar };
 }
@@ -129,24 +129,16 @@ export function blobPath({ digest }: Pick<Descriptor, 'digest'>): string {
   return `blobs/${digest.replace(':', '/')}`;
 }
 
-function configOf({
-  entrypoint,
-  command,
-  path,
-  environment = {},
-  user,
-  volumes,
-  labels,
-}: ImageDefaults): object {
-  const variables = Object.entries({ PATH: path, ...environment });
+function configOf(defaults: ImageDefaults): object {
+  const variables = Object.entries({ PATH: defaults.path, ...defaults.environment });
   return {
-    ...(user !== undefined && { User: user }),
+    User: defaults.user,
     Env: variables.map(([name, value]) => `${name}=${value}`),
-    ...(entrypoint && { Entrypoint: entrypoint }),
-    ...(command && { Cmd: command }),
-    ...(volumes && { Volumes: Object.fromEntries(volumes.map((path) => [path, {}])) }),
+    Entrypoint: defaults.entrypoint,
+    Cmd: defaults.command,
+    Volumes: defaults.volumes && Object.fromEntries(defaults.volumes.map((path) => [path, {}])),
     WorkingDir: '/',
-    ...(labels && { Labels: labels }),
+    Labels: defaults.labels,
   };
 }
 

@@ -2,7 +2,7 @@ import { lstat, readFile, readlink } from 'node:fs/promises';
 import { basename, dirname, join, normalize } from 'node:path';
 import type { UnpackedPackages } from './debian-packages.ts';
 import type { PackagedFile } from './shared-libraries.ts';
-import type { TarEntry } from './tar.ts';
+import { type TarEntry, fileEntry } from './tar.ts';
 
 /** The directory in which vulnerability scanners look for the list of packages if an image has no dpkg. */
 const STATUS_DIRECTORY = 'var/lib/dpkg/status.d';
@@ -36,7 +36,7 @@ async function fileWithLinks(root: string, path: string): Promise<readonly TarEn
   const file = join(root, path);
   const found = await lstat(file);
   if (!found.isSymbolicLink()) {
-    return [{ kind: 'file', path, mode: found.mode & 0o777, content: await readFile(file) }];
+    return [fileEntry(path, await readFile(file), found.mode & 0o777)];
   }
   const target = await readlink(file);
   const next = normalize(join(dirname(path), target));
@@ -48,15 +48,9 @@ async function fileWithLinks(root: string, path: string): Promise<readonly TarEn
 /** Returns the tar entries for the licence and the dpkg status file of a package. */
 export async function packageNotice(name: string, packages: UnpackedPackages): Promise<readonly TarEntry[]> {
   const described = packages.packages.find((found) => found.name === name);
-  const license = await copyright(name, packages);
   return [
-    { kind: 'file', path: `usr/share/doc/${name}/copyright`, mode: 0o644, content: license },
-    {
-      kind: 'file',
-      path: `${STATUS_DIRECTORY}/${name}`,
-      mode: 0o644,
-      content: Buffer.from(described?.control ?? ''),
-    },
+    fileEntry(`usr/share/doc/${name}/copyright`, await copyright(name, packages)),
+    fileEntry(`${STATUS_DIRECTORY}/${name}`, described?.control ?? ''),
   ];
 }
 

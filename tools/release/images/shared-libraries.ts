@@ -1,4 +1,4 @@
-import { access } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { runHostCommand } from '../../host/host-command.ts';
 import type { Architecture } from '../../host/architecture.ts';
@@ -30,7 +30,7 @@ export async function sharedLibraries(
 ): Promise<readonly PackagedFile[]> {
   const found = new Map<string, PackagedFile>();
   const pending = [...files];
-  for (let file = pending.pop(); file !== undefined; file = pending.pop()) {
+  for (const file of pending) {
     const needs = await readElfDependencies(file);
     if (needs.machine !== architecture.elfMachine) {
       throw new Error(
@@ -43,7 +43,7 @@ export async function sharedLibraries(
     ];
     for (const name of names) {
       if (found.has(name)) continue;
-      const packaged = await packagedFile(`${architecture.libraryDirectory}/${name}`, packages);
+      const packaged = packagedFile(`${architecture.libraryDirectory}/${name}`, packages);
       if (packaged === undefined) {
         throw new Error(`${file} needs ${name}, which no Debian package of the images has`);
       }
@@ -51,31 +51,21 @@ export async function sharedLibraries(
       pending.push(join(packages.directoryOf(packaged.packageName), packaged.path));
     }
     if (needs.interpreter !== undefined) {
-      const packaged = await packagedFile(`usr${needs.interpreter}`, packages);
+      const packaged = packagedFile(`usr${needs.interpreter}`, packages);
       if (packaged !== undefined) found.set(needs.interpreter, packaged);
     }
   }
   return [...found.values()].toSorted((left, right) => (left.path < right.path ? -1 : 1));
 }
 
-async function packagedFile(path: string, packages: UnpackedPackages): Promise<PackagedFile | undefined> {
-  for (const { name } of packages.packages) {
-    const exists = await access(join(packages.directoryOf(name), path)).then(
-      () => true,
-      () => false,
-    );
-    if (exists) return { packageName: name, path };
-  }
-  return undefined;
+function packagedFile(path: string, unpacked: UnpackedPackages): PackagedFile | undefined {
+  const owner = unpacked.packages.find(({ name }) => existsSync(join(unpacked.directoryOf(name), path)));
+  return owner && { packageName: owner.name, path };
 }
 
 async function readElfDependencies(file: string): Promise<ElfDependencies> {
-  const text = await runHostCommand(
-    ['readelf', '--wide', '--file-header', '--dynamic', '--program-headers', file],
-    {
-      env: { LC_ALL: 'C' },
-    },
-  );
+  const sections = ['--file-header', '--dynamic', '--program-headers'];
+  const text = await runHostCommand(['readelf', '--wide', ...sections, file], { env: { LC_ALL: 'C' } });
   return {
     machine: /^ +Machine: +(?:Advanced Micro Devices )?(.+)$/m.exec(text)?.[1] ?? 'an unknown machine',
     libraries: [...text.matchAll(/\(NEEDED\).*\[(.+)\]$/gm)].map(([, name = '']) => name),

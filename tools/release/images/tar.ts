@@ -9,6 +9,10 @@ export type TarEntry =
   /** A hard link. Its target must come earlier in the archive. */
   | { readonly kind: 'hardlink'; readonly path: string; readonly target: string };
 
+export function fileEntry(path: string, content: string | Uint8Array, mode = 0o644): TarEntry {
+  return { kind: 'file', path, mode, content: typeof content === 'string' ? Buffer.from(content) : content };
+}
+
 /**
  * Creates a tar archive with the entries in the given order. All entries get the same owner and time, so the same
  * entries always give the same bytes.

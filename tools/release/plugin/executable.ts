@@ -1,12 +1,9 @@
-import { execFile } from 'node:child_process';
 import { chmod, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { goInstall } from '../../host/go-install.ts';
+import { goInstall } from '../../host/go.ts';
 import type { NodeRelease } from './node-release.ts';
 import { hostPlatform, type Platform, platformName } from './platform.ts';
-
-const run = promisify(execFile);
+import { runHostCommand } from '../../host/host-command.ts';
 
 /**
  * The offset at which a Windows executable (PE32+) stores the position of its header. `CERTIFICATE_ENTRY` is the offset
@@ -29,7 +26,7 @@ export async function createExecutable(
   await copyFile(node.forTarget, base);
   await chmod(base, 0o755);
   // Strip Node's symbols to make the executable smaller. `strip` can do that only for the host's architecture.
-  if (isHost && platform.os === 'linux') await run('strip', [base]);
+  if (isHost && platform.os === 'linux') await runHostCommand(['strip', base]);
   if (platform.os === 'windows') await removeAuthenticode(base);
   const config = join(directory, 'sea.json');
   const settings = {
@@ -41,7 +38,7 @@ export async function createExecutable(
     useCodeCache: isHost,
   };
   await writeFile(config, JSON.stringify(settings));
-  await run(node.forHost, ['--build-sea', config]);
+  await runHostCommand([node.forHost, '--build-sea', config]);
   if (platform.os === 'darwin') await signAdHoc(executable);
   return executable;
 }
@@ -49,7 +46,7 @@ export async function createExecutable(
 /** Signs a Mach-O file without a certificate. macOS on arm64 kills a program that has no signature. */
 async function signAdHoc(executable: string): Promise<void> {
   const quill = await goInstall('github.com/anchore/quill/cmd/quill', 'v0.7.1');
-  await run(quill, ['sign', '--ad-hoc', executable]);
+  await runHostCommand([quill, 'sign', '--ad-hoc', executable]);
 }
 
 /**
