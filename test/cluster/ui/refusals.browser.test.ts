@@ -127,6 +127,25 @@ it('does not allow a file on a writable volume under a plain allow-list', async 
   );
 });
 
+it('warns that the next pod cannot start before its entrypoint is removed', async () => {
+  const { shop, plane } = example();
+  await shop.deployment('queue', { template: { [POLICY_LABEL]: 'queue' } });
+  const containers = [{ name: 'app', image: 'example.invalid/app:1', command: ['/queue/start'] }];
+  await patch(
+    plane.admin.client,
+    { resource: DEPLOYMENTS, namespace: 'shop', name: 'queue' },
+    { spec: { template: { spec: { containers } } } },
+  );
+  await shop.policy('queue', { app: ['/queue/start', '/queue/tool'] }, { spec: { mode: 'protect' } });
+  const { see, press, row, dialog } = await open('view=policy&namespace=shop&name=queue');
+  await press('Remove', row('/queue/start'));
+  await see(/The next pod cannot start.*Deployment shop\/queue.*\/queue\/start/s, dialog);
+  await press('Cancel', dialog);
+  await press('Remove', row('/queue/tool'));
+  await see(CHECKED, dialog);
+  expect(await dialog.innerText()).not.toContain('cannot start');
+});
+
 it('does not report that a program was removed from a proposal that now lists it under another path', async () => {
   const { shop, plane } = example();
   await shop.proposal('deploy-tools', { app: ['/bin/ps'] });
