@@ -36,7 +36,7 @@ it.each<Start>([MINER, ['/data/miner', { fileState: 'Volume' }], shell('date; id
     const { cluster, web } = await startAllowList('protect');
     for (const start of [attack, CURL]) web.exec(...start);
     await cluster.untilQuiet();
-    const output = await cluster.run(ALLOW);
+    const output = await cluster.run(ALLOW, { exitCode: 3 });
     await cluster.untilQuiet();
     expect([attack, CURL].map((start) => web.pod.decide(...start).verdict)).toEqual(['denied', 'allowed']);
     expect((await cluster.tryRun('violations')).stdout).toContain(attack[0]);
@@ -61,7 +61,7 @@ it('fails if it cannot allow a violation that --id names', async () => {
   await cluster.run('policy set deploy-web app drift=Deny --wait');
   web.exec(...MINER);
   await cluster.untilQuiet();
-  await cluster.run(ALLOW);
+  await cluster.run(ALLOW, { exitCode: 3 });
   expect(await cluster.run(`${ALLOW} --id 0 --dry-run`)).toContain('warning: could not allow');
   await expect(cluster.run(`${ALLOW} --id 0`)).rejects.toThrow('could not allow the violation with the ID 0');
 });
@@ -107,7 +107,7 @@ it.each(['only-images ns/shop --yes', 'only-images'])(
     web.exec(...shell('date'));
     await cluster.untilQuiet();
     const allow = `policy allow ${operands} --from-violations --wait`;
-    const output = await cluster.run(allow);
+    const output = await cluster.run(allow, { exitCode: operands.includes('ns/') ? 0 : 3 });
     expect(output).toContain('Neither an acknowledgement nor a new image ends');
     expect(web.exec(...shell('date'))).toBe('reported');
     // A script that pastes the printed commands must not allow the suspected file.

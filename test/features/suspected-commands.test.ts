@@ -75,7 +75,7 @@ it('leads a tool that runs with and without an option to protect mode', async ()
 
 it('prints the commands for one policy too, after its report of success', async () => {
   const { cluster, web } = await startWithOption();
-  await runPrinted(cluster, await cluster.run('policy allow only-images --from-violations'));
+  await runPrinted(cluster, await cluster.run('policy allow only-images --from-violations', { exitCode: 3 }));
   expect([web.exec(...PLAIN), web.exec(...WITH_OPTION)]).toEqual(['allowed', 'allowed']);
 });
 
@@ -85,7 +85,7 @@ it('lists as not allowed only the shell commands that it left out of one policy'
   for (const start of [PLAIN, shell('hostname; sh')]) web.exec(...start);
   cart.exec(...shell('date'));
   await cluster.untilQuiet();
-  const printed = await cluster.run('policy allow only-images --from-violations --wait');
+  const printed = await cluster.run('policy allow only-images --from-violations --wait', { exitCode: 3 });
   const [before, leftOut] = printed.split('These shell commands were not added to the policy');
   expect(cart.exec(...shell('date'))).toBe('allowed');
   expect(before).toContain('shell command: date\n');

@@ -31,7 +31,7 @@ it.each([
 ])('leaves out %s, and prints a command that allows it with a warning', async (_, executables, start) => {
   const { cluster, web } = await startWith(executables, start);
   expect(await cluster.run('violations')).toContain(`${start[0]}: the container may have written this file`);
-  const output = await cluster.run('policy allow all --from-violations --wait');
+  const output = await cluster.run('policy allow all --from-violations --wait', { exitCode: 3 });
   expect(output).toContain('This may be an attack in shop/web');
   expect(web.pod.decide(...start).verdict).toBe('reported');
   const [named = ''] = /policy allow all --from-violations --id .*/.exec(output) ?? [];
@@ -61,7 +61,7 @@ it('leaves out a file on a writable volume under a cluster policy, also with -A'
   );
   expect(web.exec(...ON_VOLUME)).toBe('reported');
 
-  expect(await cluster.run('policy allow only-images --from-violations --wait')).toContain(
+  expect(await cluster.run('policy allow only-images --from-violations --wait', { exitCode: 3 })).toContain(
     'warning: app: /data/miner was left out, because the container may have written this file',
   );
   expect(web.exec(...ON_VOLUME)).toBe('reported');

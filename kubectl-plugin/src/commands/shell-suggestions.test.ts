@@ -86,9 +86,9 @@ async function createScene() {
     if (trial) cluster.put(POLICIES, { ...workloadPolicyObject(trial), status: { violations } });
     else if (cluster.get(POLICIES, 'cluster-policy-trial')) cluster.remove(POLICIES, 'cluster-policy-trial');
   }
-  const run = async (line: string | readonly string[]): Promise<string> => {
+  const run = async (line: string | readonly string[], exitCode = 0): Promise<string> => {
     const { code, stdout, stderr } = await cluster.run(line);
-    expect(code, stderr).toBe(0);
+    expect(code, stderr).toBe(exitCode);
     reconcile();
     return stderr + stdout;
   };
@@ -255,7 +255,7 @@ describe('an attack during a trial', () => {
   ])('is not allowed by "%s"', async (line) => {
     const { run, report, follow, passing } = await createTrial();
     report(...attacked());
-    const printed = await run(line);
+    const printed = await run(line, line.startsWith('policy allow') ? 3 : 0);
     expect(printed).toContain('LEFT OUT');
     expect(await passing([...PINGS, ...ATTACKS])).toEqual([]);
     await follow(ALLOW, printed);
@@ -286,7 +286,7 @@ describe('an attack during a trial', () => {
 it('does not ask to record the command of a shell that reads its input', async () => {
   const { run, report } = await createTrial();
   report(start(undefined, { arguments: ['sh', '-s', 'unix:cmd'], occurrences: 9 }));
-  const refusal = await run('policy allow cluster-policy-trial --from-violations');
+  const refusal = await run('policy allow cluster-policy-trial --from-violations', 3);
   expect(refusal).toMatch(/no rule can allow it safely; .*shell-commands\.md#when-no-rule-is-possible/);
   expect(refusal).not.toMatch(/shellCallers|To record/);
   expect(await run('protect cluster --restrict --no-wait')).toMatch(LAST_RESORT);
@@ -297,7 +297,7 @@ describe('without texts', () => {
     const { cluster, run, report, follow, passing } = await createTrial();
     report(start(undefined, { occurrences: 9 }));
     await run('protect cluster --restrict --allow-learned --no-wait');
-    const refusal = await run('policy allow cluster-policy-trial --from-violations');
+    const refusal = await run('policy allow cluster-policy-trial --from-violations', 3);
     expect(refusal).toMatch(RECORD);
     expect(await passing(['id'])).toEqual([]);
     const { stderr } = await cluster.run(`explain web-0 ${SHELL}`);
@@ -347,12 +347,12 @@ describe('after a denial', () => {
     await scene.run('protect cluster --restrict --mode protect --no-wait');
     await scene.run('policy set cluster-policy app violationArguments=Record --workload sts/web');
     const violations = texts.map((text, id) => start(text, { id, action: 'protect' }));
-    const run = async (line: string | readonly string[]) => {
+    const run = async (line: string | readonly string[], exitCode = 0) => {
       scene.cluster.put(POLICIES, {
         ...scene.cluster.get(POLICIES, 'cluster-policy'),
         status: { violations },
       });
-      return await scene.run(line);
+      return await scene.run(line, exitCode);
     };
     return { ...scene, run };
   }
@@ -363,7 +363,7 @@ describe('after a denial', () => {
     'policy allow --from-violations %s lists the files of next year too',
     async (option) => {
       const { run, follow, passing, spec } = await deny(days);
-      const output = await run(`policy allow cluster-policy --from-violations ${option}`.trim());
+      const output = await run(`policy allow cluster-policy --from-violations ${option}`.trim(), option === '' ? 3 : 0);
       // A denied command with a pipe may be an injection, so it is allowed only if the user names it.
       if (option === '') await follow(ALLOW, output);
       expect(spec().exceptions.at(-1)?.executables?.allowedShellCommands).toEqual([
@@ -400,7 +400,7 @@ describe('texts that no entry can list', () => {
   it('are not stored, and each view names their workload until the last resort is taken', async () => {
     const { cluster, run, report, follow, spec } = await createTrial();
     report(...TEXTS.map((text) => start(text)));
-    const refusal = await run('policy allow cluster-policy-trial --from-violations');
+    const refusal = await run('policy allow cluster-policy-trial --from-violations', 3);
     expect(refusal).toMatch(/WILL BE DENIED: these shell commands vary.*perl.*script in the image/);
     expect((await cluster.run('policy allow cluster-policy-trial --from-violations --id 0')).code).toBe(1);
     expect(await run('protect cluster --restrict --allow-learned --no-wait')).toMatch(VARY);

@@ -115,10 +115,12 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
   }
   await takeSteps(terminal, plan.steps ?? [], options);
   const { parts = [] } = plan;
+  let { exitCode = EXIT_OK } = plan;
   let failures = 0;
   for (const part of parts) {
     try {
-      await applyPlan(terminal, await part(), options);
+      const ofPart = await applyPlan(terminal, await part(), options);
+      if (exitCode === EXIT_OK) exitCode = ofPart;
     } catch (error) {
       for (const line of reportError(error).lines) terminal.note(line);
       failures++;
@@ -136,12 +138,11 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
       { warning: prose`without --dry-run, this command fails: ${plan.harm.problem}`, details },
     ]);
   }
-  const { exitCode = EXIT_OK } = plan;
   const shortfall = await plan.findShortfall?.();
   if (shortfall === undefined) return exitCode;
   const { problem, details } = shortfall;
   note(terminal, isReal ? [prose`error: ${problem}`, ...details] : [{ warning: problem, details }]);
-  return isReal && exitCode === EXIT_OK ? EXIT_ERROR : exitCode;
+  return isReal && exitCode === EXIT_OK ? (shortfall.exitCode ?? EXIT_ERROR) : exitCode;
 }
 
 async function takeSteps(

@@ -59,6 +59,8 @@ export interface Plan {
 export interface Shortfall {
   readonly problem: Prose;
   readonly details: readonly Line[];
+  /** The exit code of the command. The default is that of an error. */
+  readonly exitCode?: ExitCode;
 }
 
 export type PlanStep = Write | Wait | Batch | Outcome;

@@ -198,10 +198,10 @@ describe('policy allow and deny', () => {
       violation(3, String.raw`/opt/\xff`),
     ];
     await cluster.policy('violated', { app: ['/a'], side: [] }, { status: violationStatus(violations) });
-    expect((await shell.plugin('policy allow violated app --from-violations')).code).toBe(0);
+    expect((await shell.plugin('policy allow violated app --from-violations')).code).toBe(3);
     expect(await list('violated')).toEqual(['/a', '/usr/bin/ps', String.raw`/opt/\xff`]);
     expect(await list('violated', 'side')).toEqual([]);
-    expect((await shell.plugin('policy allow violated --from-violations')).code).toBe(0);
+    expect((await shell.plugin('policy allow violated --from-violations')).code).toBe(3);
     expect(await list('violated', 'side')).toEqual(['/usr/bin/id']);
   });
 

@@ -1,8 +1,9 @@
 // Plays a company whose administrator pastes commands of the README and the guides into scripts, and reads no output.
 // Each script stops at its first failed command, as with `set -e`.
-import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
-import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
+import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { parse } from 'yaml';
 import type { MemoryWorkload } from '../../harness/memory-cluster/memory-workload.ts';
 import { SeededRandom } from '../../harness/memory-cluster/seeded-random.ts';
 import { MINER, shell, type Start } from '../rounds/scene.ts';
@@ -50,6 +51,14 @@ const POSTGRES = '/usr/lib/postgresql/bin/postgres';
 /** Calico copies this script at each start. */
 const CALICO_SCRIPT: Start = ['/etc/service/enabled/felix/run', { fileState: 'Created', isForked: true }];
 const HONEST = shell('date', { isForked: true });
+/** What an application may do for the first time after it was learned. The plugin cannot allow all of these unasked. */
+const NEW_TASKS: readonly Start[] = [
+  ['/usr/bin/gzip', { isForked: true }],
+  HONEST,
+  shell('test -e /tmp/ready', { caller: RUNTIME }),
+  ['/tmp/libnetty_transport_native_epoll_x86_641234567890.so', { fileState: 'Created', loadedAs: 'Library' }],
+];
+const WGET = '/usr/bin/wget';
 const ATTACKS: readonly Start[] = [
   MINER,
   ['/data/miner', { fileState: 'Volume' }],
@@ -114,6 +123,7 @@ class ScriptRunner {
     if (!(await this.#run(this.#draw(SCRIPTS.allowLists))))
       this.#world.story.report('It ends', 'the script for web', 'fails');
     await this.#run(forDatabase);
+    await this.#maintain();
     if (random.below(4) > 0) {
       const isDone = await this.#run(this.#draw(SCRIPTS.cluster));
       if (!isDone && this.#site.calico === undefined)
@@ -125,6 +135,75 @@ class ScriptRunner {
     }
     await this.#attackAndAllow();
     await this.#pause();
+    await this.#runChain(
+      this.#site.web,
+      ['protect cluster --restrict', RECORD],
+      [
+        'policy allow only-images --from-violations -A --wait --yes',
+        'protect cluster --mode protect --ready-after 0',
+      ],
+    );
+  }
+
+  /** Takes another workload through a new task, a path that is removed in git, and a change of its containers. */
+  async #maintain(): Promise<void> {
+    const { cluster, random, story } = this.#world;
+    const reports = await cluster.deploy('reports');
+    reports.exec(WGET);
+    await cluster.untilQuiet();
+    const protect = 'policy protect deploy-reports --wait';
+    await this.#runChain(
+      reports,
+      ['protect deploy/reports --yes'],
+      ['policy allow deploy-reports --from-violations', protect],
+    );
+    await cluster.run(protect);
+
+    const file = await cluster.run('export deploy-reports');
+    const path = objectPath({ resource: WORKLOAD_POLICIES, namespace: 'shop', name: 'deploy-reports' });
+    const sync = {
+      method: 'PATCH',
+      path,
+      patchType: 'application/apply-patch+yaml',
+      query: { fieldManager: 'git' },
+    } as const;
+    const edited = file.replace(new RegExp(`^ *- ${WGET}\n`, 'm'), '');
+    for (const text of random.below(2) === 0 ? [file, edited] : [edited])
+      await cluster.request({ ...sync, body: parse(text) as unknown });
+    await cluster.untilQuiet();
+    if (reports.pod.decide(WGET).verdict !== 'denied')
+      story.report('No gain', WGET, 'stays allowed after git has removed it');
+
+    const names = random.below(2) === 0 ? ['storefront'] : ['app', 'proxy'];
+    await reports.changeTemplate({
+      spec: { containers: names.map((name) => ({ name, image: `shop/${name}:2` })) },
+    });
+    for (const container of names) {
+      const decide = (...[program, facts]: Start) =>
+        reports.pod.decide(program, { ...facts, container }).verdict;
+      if (decide(...MINER) !== 'denied') story.report('No gain', container, 'can run a dropped program');
+      if (decide(WEB_ENTRYPOINT, { caller: FIRST_PROGRAM }) === 'denied')
+        story.report('Available', container, 'cannot start');
+    }
+  }
+
+  /** Lets a monitored workload run new tasks. A chain that succeeds must not make a policy deny one of them. */
+  async #runChain(
+    workload: MemoryWorkload,
+    monitoring: readonly string[],
+    chain: readonly string[],
+  ): Promise<void> {
+    const { cluster, random, story } = this.#world;
+    await this.#run(monitoring);
+    const tasks = NEW_TASKS.filter(() => random.below(2) === 0).filter(
+      (task) => workload.exec(...task) !== 'denied',
+    );
+    await cluster.untilQuiet();
+    if (!(await this.#run(chain))) return;
+    for (const task of tasks) {
+      if (workload.pod.decide(...task).verdict === 'denied')
+        story.report('Safe', task[0], `is denied after: ${chain.join(' && ')}`);
+    }
   }
 
   #draw(scripts: readonly (readonly string[])[]): readonly string[] {

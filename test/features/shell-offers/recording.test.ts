@@ -21,7 +21,8 @@ async function startTrial(replicas: number) {
   );
   const accept = async () => {
     await cluster.untilQuiet();
-    const offer = await cluster.run('policy allow cluster-policy-trial --from-violations --wait');
+    // The shell that ran before the recording began cannot be allowed.
+    const offer = await cluster.run('policy allow cluster-policy-trial --from-violations --wait', { exitCode: 3 });
     await cluster.untilQuiet();
     return offer;
   };

@@ -9,6 +9,8 @@ import { type LaterField, withLaterField } from './later-release.ts';
 import { PLUGIN_MANAGER } from '@runtime-enforcer/api/resources/api-names';
 
 export interface RunOptions {
+  /** The exit code that `run` demands. The default is 0. */
+  readonly exitCode?: number;
   /** The plugin runs on a terminal, and gets this answer to each question. Without it, there is no terminal. */
   readonly answer?: string | (() => string);
   /** The streams that are wrapped for a terminal. */

@@ -26,6 +26,7 @@ import { findCoveredAttack } from '../../advice/doubts.ts';
 import { findApplied, listPrinted, type Option, type Outlet } from '../../advice/outlets.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { EXIT_ERROR, EXIT_FINDING } from '../../base/exit-code.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
 import { isOnTrial, listPolicyCopies } from '../../cluster/policy-lookup.ts';
@@ -79,8 +80,7 @@ export interface ViolationChoice {
 
 /**
  * Returns the function that computes which rules `policy allow --from-violations` adds to a policy, to allow the
- * violations that the user has selected. A violation for which the command may add no rule gets a warning instead. If
- * `--id` has named that violation, the command also fails.
+ * violations that the user has selected. A violation for which the command may add no rule gets a warning instead.
  */
 export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] {
   return async (context) => {
@@ -107,8 +107,7 @@ export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] 
       resolutions.push(await resolveViolations(context.connection.reader, policyOf(object), ofImage, choice));
     }
     const unresolved = resolutions.flatMap((each) => each.unresolved);
-    const missed =
-      choice.place === '--from-violations --id' ? resolutions.flatMap((each) => each.leftIds) : [];
+    const left = resolutions.flatMap((each) => each.left);
     return {
       changes: resolutions.flatMap((each) => each.changes),
       listsEntries: true,
@@ -118,18 +117,30 @@ export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] 
         ...gaps,
       ],
       closingNotes: resolutions.flatMap((each) => each.notes),
-      shortfall: describeMissed(missed),
+      shortfall: findShortfall(left, choice, context.isEverywhere),
       unchanged: unresolved.length > 0 ? 'no violation was resolved' : undefined,
     };
   };
 }
 
-function describeMissed(ids: readonly number[]): Shortfall | undefined {
+/**
+ * Makes the command fail if it has left out a violation, so that a script does not go on to protect mode. That is not
+ * needed with `-A`, which is followed by `--ready-after`, nor for a script that an interpreter read, which is never denied.
+ */
+function findShortfall(
+  left: readonly ViolationRecord[],
+  { place }: ViolationChoice,
+  isEverywhere: boolean,
+): Shortfall | undefined {
+  const isNamed = place === '--from-violations --id';
+  if (!isNamed && (place !== '--from-violations' || isEverywhere)) return undefined;
+  const ids = left.filter(({ loadedAs }) => isNamed || loadedAs !== 'Script').map(({ id }) => id);
   if (ids.length === 0) return undefined;
   const subject = ids.length === 1 ? 'the violation with the ID' : 'the violations with the IDs';
   return {
     problem: `could not allow ${subject} ${ids.join(', ')}`,
     details: ['The warnings above give the reason for each violation.'],
+    exitCode: isNamed ? EXIT_ERROR : EXIT_FINDING,
   };
 }
 
@@ -155,8 +166,8 @@ interface Resolution {
   readonly changes: readonly RuleChange[];
   /** One message for each selected violation that is still not allowed after `changes`. The message says why. */
   readonly unresolved: readonly Prose[];
-  /** The IDs of those violations. */
-  readonly leftIds: readonly number[];
+  /** Those violations. */
+  readonly left: readonly ViolationRecord[];
   readonly hints: readonly string[];
   readonly notes: readonly Note[];
   /** Warnings about the violations that may be an attack. */
@@ -191,7 +202,7 @@ async function resolveViolations(
     hints: [...hints, ...describeImageScopes(execs, changes)],
     notes: adviseOnRest(outcomes, choice),
     unresolved: listObstacles(outcomes),
-    leftIds: outcomes.flatMap(({ step, applied }) => (applied === undefined ? step.exec.id : [])),
+    left: outcomes.flatMap(({ step, applied }) => (applied === undefined ? step.exec : [])),
     suspicious: [...new Set(outcomes.flatMap((each) => describeSuspicion(each) ?? []))],
   };
 }
