@@ -204,3 +204,79 @@ describe('the metrics', () => {
     expect(await readProtections(cluster)).toEqual({ '': 0 });
   });
 });
+
+describe('a container that learning has not seen', () => {
+  const WRITTEN = { fileState: 'Created' } as const;
+  const MINER = ['/tmp/miner', WRITTEN] as const;
+  const HELPER = ['/app/helper', WRITTEN] as const;
+
+  async function startLearned(...commands: readonly string[]) {
+    const cluster = await startCluster({ learning: true });
+    const web = await cluster.deploy('web');
+    web.exec(...HELPER);
+    await cluster.untilQuiet();
+    for (const command of commands) await cluster.run(command);
+    return { cluster, web };
+  }
+  const PROTECT = ['protect deploy/web --yes', 'protect deploy/web --mode protect --yes'];
+  const BIND = `bind deploy/web ${POLICY} --yes --wait`;
+
+  it.each([
+    ['protect', PROTECT],
+    ['promote --deny-drift', [`promote ${POLICY} --deny-drift --mode protect --yes`, BIND]],
+  ])('runs its image and the learned written file, but no dropped program, after %s', async (_, commands) => {
+    const { cluster, web } = await startLearned(...commands);
+    expect(web.exec(CURL)).toBe('denied');
+    await web.changeTemplate({ spec: { containers: [RENAMED] } });
+    await cluster.untilQuiet();
+    expect([web.exec(CURL), web.exec(...HELPER), web.exec(...MINER)]).toEqual([
+      'allowed',
+      'allowed',
+      'denied',
+    ]);
+  });
+
+  it('is named by workloads and costs the policy its protection only after a rename', async () => {
+    const { cluster, web } = await startLearned(...PROTECT);
+    const isDenying = async () => {
+      await cluster.untilQuiet();
+      const series = await cluster.controller.series('runtime_enforcer_workload_protection');
+      return series.some(({ labels, value }) => labels['policy_name'] === POLICY && value === 1);
+    };
+    await web.changeTemplate({ spec: { containers: [APP, { name: 'proxy', image: 'mesh/proxy:1' }] } });
+    expect(await isDenying()).toBe(true);
+    expect(web.pod.exec('/tmp/miner', { ...WRITTEN, container: 'proxy' })).toBe('denied');
+    expect(JSON.parse(await cluster.run('workloads -o json'))).toMatchObject([
+      { state: 'protected', note: '' },
+    ]);
+
+    await web.changeTemplate({ spec: { containers: [RENAMED] } });
+    expect(await isDenying()).toBe(false);
+    expect(await cluster.run('workloads')).toContain('the pod has no container app');
+  });
+
+  it('is covered by the file that export prints with --deny-drift, and by no other', async () => {
+    const { cluster } = await startLearned();
+    expect(await cluster.run(`export ${POLICY} --proposals --deny-drift`)).toMatch(
+      /defaultRules:.*imageFiles: All/s,
+    );
+    expect(await cluster.run(`export ${POLICY} --proposals`)).not.toContain('defaultRules');
+  });
+
+  it('stays unrestricted after a plain promote', async () => {
+    const { web } = await startLearned(`promote ${POLICY} --mode protect --yes`, BIND);
+    await web.changeTemplate({ spec: { containers: [RENAMED] } });
+    expect(web.exec(...MINER)).toBe('allowed');
+  });
+
+  it("keeps the namespace's default policy", async () => {
+    const { cluster, web } = await startLearned();
+    const defaultRules = { executables: { imageFiles: 'All', denied: [CURL] } };
+    const spec = { mode: 'protect', binding: { namespaceDefault: true }, defaultRules };
+    await cluster.apply({ ...toPolicyFor('fallback', []), spec });
+    await cluster.run(`promote ${POLICY} --deny-drift --mode protect --yes`);
+    await cluster.run(BIND);
+    await web.changeTemplate({ spec: { containers: [RENAMED] } });
+    expect(web.exec(CURL)).toBe('denied');
+  });
+});

@@ -17,7 +17,7 @@ import {
 } from '@runtime-enforcer/api/status/violations/narrowed-rules';
 import { readStoredStatus } from '@runtime-enforcer/api/status/stored-status';
 import { statusMessage } from '@runtime-enforcer/api/status/status-message';
-import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_POLICY_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
   parsePolicyInSteps,
   parseWorkloadPolicy,
@@ -209,13 +209,15 @@ export async function readPolicy(object: KubeObject): Promise<WorkloadPolicy | u
  */
 export function specOf({ apiVersion, kind, metadata, spec }: KubeObject): object {
   const { name, namespace, creationTimestamp, generation } = metadata;
-  const manager = metadata.labels?.[CLUSTER_POLICY_LABEL];
+  const labels = Object.entries(metadata.labels ?? {}).filter(
+    ([key]) => key === CLUSTER_POLICY_LABEL || key === PROMOTED_FROM_LABEL,
+  );
   const read = {
     name,
     namespace,
     creationTimestamp,
     generation,
-    labels: manager === undefined ? {} : { [CLUSTER_POLICY_LABEL]: manager },
+    labels: Object.fromEntries(labels),
     annotations: pickAuthorAnnotations(metadata.annotations),
   };
   return { apiVersion, kind, metadata: withStoredExceptions(read, storedExceptionsOf(metadata)), spec };

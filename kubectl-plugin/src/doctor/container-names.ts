@@ -1,6 +1,7 @@
 // Finds a workload that names a policy in protect mode, although the policy has no rules for the workload's containers.
 // Such a policy is Ready on every node, so no other check notices that it denies nothing.
 import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
+import { hasFallback } from '@runtime-enforcer/api/policy/container-coverage';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { kubectl } from '../base/command.ts';
@@ -35,12 +36,15 @@ export function checkContainerNames(facts: ClusterFacts): readonly Finding[] {
       if (policy === undefined) continue;
       const missed = describeMissedContainers(policy, name === ofTemplate ? template : undefined, pods);
       if (missed === undefined) continue;
+      const effect = hasFallback(policy)
+        ? 'a container that it does not name gets only its defaultRules instead of the learned allow-list'
+        : 'it denies nothing in a container for which it has no rules';
       findings.push({
         check: 'container-names',
         severity: 'warning',
         subject,
         message:
-          `${toSentence(missed)} The policy is in protect mode, but it denies nothing in a container for which it has no rules. ` +
+          `${toSentence(missed)} The policy is in protect mode, but ${effect}. ` +
           'If the policy was written for another workload, bind this workload to a policy of its own. ' +
           'If a container was renamed, change its name in spec.rulesByContainer. The rules then deny at once, so switch the policy to monitor mode first if the container may need other programs now:',
         repair: kubectl`edit workloadpolicy ${targetOf(policy)}`,

@@ -1,7 +1,6 @@
 // Finds a workload whose policy covers none of its containers, for example because a new version of its chart has
 // renamed them. The pod template and each pod are checked separately, because they differ during a rollout.
 import {
-  type ContainerCoverage,
   type DeclaredContainers,
   findCoverage,
   toDeclaredContainers,
@@ -23,24 +22,36 @@ export function predictContainers(template: PodTemplate, pods: readonly Pod[]): 
  * @param template the workload's pod template, if it names the policy or is about to
  */
 export function describeMissedContainers(
-  { metadata: { name }, spec }: WorkloadPolicy,
+  policy: WorkloadPolicy,
   template: PodTemplate | undefined,
   pods: readonly Pod[],
 ): string | undefined {
+  const { name } = policy.metadata;
   const running = pods.filter((pod) => !isFinished(pod) && pod.metadata.deletionTimestamp === undefined);
   const next = template && predictContainers(template, running);
   for (const pod of running) {
     if (labelsOf(pod).get(POLICY_LABEL) !== name) continue;
-    const coverage = findCoverage(spec, withAuxiliary(toDeclaredContainers(pod), next?.auxiliary ?? []));
-    if (coverage.missesApplication) return compareNames(name, coverage, 'a running pod');
+    const missed = compareNames(
+      policy,
+      withAuxiliary(toDeclaredContainers(pod), next?.auxiliary ?? []),
+      'a running pod',
+    );
+    if (missed !== undefined) return missed;
   }
-  if (next === undefined) return undefined;
-  const coverage = findCoverage(spec, next);
-  return coverage.missesApplication ? compareNames(name, coverage, 'the pod template') : undefined;
+  return next && compareNames(policy, next, 'the pod template');
 }
 
-function compareNames(policy: string, { unused, unlisted }: ContainerCoverage, place: string): string {
-  return `policy ${policy} has rules for ${nameContainers(unused)}, but ${place} has ${nameContainers(unlisted)}`;
+function compareNames(
+  policy: WorkloadPolicy,
+  containers: DeclaredContainers,
+  place: string,
+): string | undefined {
+  const { unused, missesApplication } = findCoverage(policy, containers);
+  if (!missesApplication) return undefined;
+  const unnamed = [...containers.auxiliary, ...containers.main].filter(
+    (name) => !policy.spec.rulesByContainer.has(name),
+  );
+  return `policy ${policy.metadata.name} has rules for ${nameContainers(unused)}, but ${place} has ${nameContainers(unnamed)}`;
 }
 
 function nameContainers(names: readonly string[]): string {

@@ -17,6 +17,11 @@ export interface BreakingChange {
 
 export const BREAKING_CHANGES: readonly BreakingChange[] = [
   {
+    step: 'If you install tools in debug containers, put those tools into the debug image',
+    lines: /promote deploy-cart --(?:deny-drift|restrict)/,
+    differences: /default-rules/,
+  },
+  {
     step: 'Before a rollback, run `doctor --rollback-to 0.10.0`',
     lines: /--rollback-to 0\.9\.2/,
   },

@@ -25,7 +25,7 @@ export function addPodProtection(
   const enforced = pod.state === 'notEnforceable' ? [] : pod.policies;
   const denyingPolicies = enforced
     .filter(({ role, mode }) => role !== 'trial' && mode !== 'monitor')
-    .filter(({ policy }) => !findCoverage(policy.spec, containers).missesApplication)
+    .filter(({ policy }) => !findCoverage(policy, containers).missesApplication)
     .map(({ policy }) => policy.metadata.name);
   const isProtected = pod.state === 'protected';
   if (others === undefined) return { isProtected, denyingPolicies };

@@ -48,6 +48,7 @@ import {
 } from '../../cluster/objects.ts';
 import { readProposalWorkload } from '../../cluster/proposal-workload.ts';
 import { counted, named } from '../../output/named.ts';
+import { deriveDefaultRules, mayHaveDefaultPolicy, withDefaultRules } from './default-rules.ts';
 import { findBindingStep, OPERATOR_LABEL_DANGER } from '../steps/binding-step.ts';
 import { coverageNotes, hasVaried } from '../../views/proposals/proposal-findings.ts';
 import { findUnusualPaths } from '../../review/unusual-paths.ts';
@@ -178,7 +179,9 @@ export async function preparePromotion(
   const { title } = objectAt(connection, PROPOSALS, promotion.name);
   const { podSpec, tool } = await readProposalWorkload(connection, proposalOf(current));
   const amendments = await promotion.amend?.(current, podSpec);
-  const prepared: PreparedPromotion = { ...promotion, title, podSpec, amendments };
+  const addsDefaults =
+    (promotion.deniesDrift || promotion.restricts) && !(await mayHaveDefaultPolicy(connection, current));
+  const prepared: PreparedPromotion = { ...promotion, title, podSpec, amendments, addsDefaults };
   const labelled = withRequest(current, prepared);
   const proposal = proposalOf(labelled);
   const strengthened = strengthen(labelled, prepared);
@@ -210,6 +213,8 @@ interface PreparedPromotion extends Promotion {
   readonly mode: PolicyMode;
   readonly podSpec: PodSpec | undefined;
   readonly amendments: Amendments | undefined;
+  /** Whether the policy gets `defaultRules`. They would displace a default policy of the namespace. */
+  readonly addsDefaults: boolean;
 }
 
 /** Returns the proposal with the user's edits, the label that requests its promotion, and the policy name if given. */
@@ -244,8 +249,11 @@ function strengthen(object: KubeObject, promotion: PreparedPromotion) {
       },
     );
   }
+  if (!restricts && !deniesDrift) return { ...result, object };
   const rulesByContainer = Object.fromEntries(result.proposal.spec.rulesByContainer);
-  return { ...result, object: restricts || deniesDrift ? withSpec(object, { rulesByContainer }) : object };
+  const defaults = promotion.addsDefaults ? deriveDefaultRules(result.proposal) : undefined;
+  const strengthened = withDefaultRules(withSpec(object, { rulesByContainer }), defaults);
+  return { ...result, proposal: proposalOf(strengthened), object: strengthened };
 }
 
 /**

@@ -221,13 +221,17 @@ export function describeRebinding(
  * @param next the containers that the workload's next pod will have
  */
 function describeMismatches(
-  { metadata: { name }, spec }: WorkloadPolicy,
+  policy: WorkloadPolicy,
   next: DeclaredContainers,
   pods: readonly Pod[],
   policies: readonly WorkloadPolicy[],
 ): readonly string[] {
-  const ofNext = findCoverage(spec, next);
-  const ofPods = pods.map((pod) => findCoverage(spec, toDeclaredContainers(pod)));
+  const {
+    metadata: { name },
+    spec,
+  } = policy;
+  const ofNext = findCoverage(policy, next);
+  const ofPods = pods.map((pod) => findCoverage(policy, toDeclaredContainers(pod)));
   const unlisted = [...new Set([ofNext, ...ofPods].flatMap((coverage) => coverage.unlisted))];
   const describeUnused = (container: string): string => {
     const isInPod = ofPods.some(({ unused }) => !unused.includes(container));
@@ -237,7 +241,7 @@ function describeMismatches(
   const effectOn = (container: string): string => {
     if (spec.unlistedContainers === 'deny') return 'may start no program';
     const { applied } = selectAmong({ container, labels: new Map([[POLICY_LABEL, name]]) }, policies);
-    const names = applied.map(({ policy }) => policy.metadata.name);
+    const names = applied.map((each) => each.policy.metadata.name);
     return names.length === 0 ? 'stays unrestricted' : `is restricted only by ${names.join(' and ')}`;
   };
   return [

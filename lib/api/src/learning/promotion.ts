@@ -1,9 +1,15 @@
 // The promotion of a proposal to a policy. A user requests it with a label, and the controller carries it out.
 import { createHash } from 'node:crypto';
 import { truncate } from '../base/truncate.ts';
-import { POLICY_MODES, type PolicyMode, withExecutables } from '../resources/container-rules.ts';
+import {
+  containerRules,
+  POLICY_MODES,
+  type PolicyMode,
+  withExecutables,
+} from '../resources/container-rules.ts';
 import { type FieldError, formatFieldError, quote, type Parsed } from '../schema/field-error.ts';
 import {
+  DEFAULT_RULES_ANNOTATION,
   EVIDENCE_ANNOTATION,
   PROMOTE_LABEL,
   PROMOTED_FROM_LABEL,
@@ -13,6 +19,7 @@ import {
 import { objectNameError } from '../schema/kubernetes-name.ts';
 import { MAX_MESSAGE_CHARACTERS } from '../resources/limits.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
+import { parseWith, tryParseJson } from '../schema/validators.ts';
 import { conditionWarnings, describeConditions } from './restriction-messages.ts';
 import { proposeConditions, type Obstacle } from './proposed-conditions.ts';
 import { observationsOf } from './call-graph.ts';
@@ -24,6 +31,7 @@ import {
   DEFAULT_UNLISTED_CONTAINERS,
   MAX_POLICY_NAME_CHARACTERS,
   type WorkloadPolicy,
+  type WorkloadPolicySpec,
 } from '../resources/workload-policy.ts';
 import {
   parseWorkloadPolicyProposal,
@@ -77,6 +85,8 @@ export function decidePromotion(input: unknown, label: string): PromotionDecisio
   if (typeof mode !== 'string') return { action: 'fail', failure: mode };
   const parsed = parseWorkloadPolicyProposal(input);
   if (!parsed.ok) return failed('InvalidProposal', parsed.errors);
+  const defaults = readDefaultRules(parsed.value);
+  if (!defaults.ok) return failed('InvalidProposal', defaults.errors);
   const promoted = promote(parsed.value, mode);
   if (!promoted.ok) {
     const name = parsed.value.metadata.annotations.get(POLICY_NAME_ANNOTATION) ?? '';
@@ -146,6 +156,8 @@ export function promote(proposal: WorkloadPolicyProposal, mode: PolicyMode): Par
   const field = requested === undefined ? ['name'] : ['annotations', POLICY_NAME_ANNOTATION];
   const error = objectNameError(name, ['metadata', ...field], MAX_POLICY_NAME_CHARACTERS);
   if (error !== undefined) return { ok: false, errors: [error] };
+  const defaults = readDefaultRules(proposal);
+  if (!defaults.ok) return defaults;
   return {
     ok: true,
     value: {
@@ -161,9 +173,20 @@ export function promote(proposal: WorkloadPolicyProposal, mode: PolicyMode): Par
         unlistedContainers: DEFAULT_UNLISTED_CONTAINERS,
         binding: workload === undefined ? { autoBind: false } : { autoBind: false, workload },
         rulesByContainer: new Map(proposal.spec.rulesByContainer),
+        ...defaults.value,
       },
     },
   };
+}
+
+function readDefaultRules({
+  metadata,
+}: WorkloadPolicyProposal): Parsed<Pick<WorkloadPolicySpec, 'defaultRules'>> {
+  const text = metadata.annotations.get(DEFAULT_RULES_ANNOTATION);
+  if (text === undefined) return { ok: true, value: {} };
+  const place = ['metadata', 'annotations', DEFAULT_RULES_ANNOTATION];
+  const parsed = parseWith(containerRules, tryParseJson(text), place);
+  return parsed.ok ? { ok: true, value: { defaultRules: parsed.value } } : parsed;
 }
 
 /**

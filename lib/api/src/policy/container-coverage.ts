@@ -1,8 +1,10 @@
 // Decides which containers of a pod or a pod template a policy covers. A policy finds its rules by the name of a
 // container, so it stops covering a container that is renamed. The commands `doctor`, `protect` and `bind` and the alert
 // on lost protection all use this file, and so all of them leave out the containers that `kubectl debug` adds.
-import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
+import { PROMOTED_FROM_LABEL } from '../resources/api-names.ts';
+import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { isObject } from '../schema/validators.ts';
+import { isImplicit } from './applied-policies.ts';
 import { isRestricted, rulesOf } from './binding.ts';
 
 /** The names of the containers of a pod or a pod template, without debug containers. */
@@ -19,7 +21,7 @@ export interface ContainerCoverage {
   /** The names in the policy's `rulesByContainer` that no container has. */
   readonly unused: readonly string[];
   /**
-   * Whether the policy checks none of the main containers, although it was meant to. This is false for a policy that
+   * Whether the policy lacks the rules for the main containers, although it was written for them. This is false for a policy that
    * was written only for an init container or an injected sidecar, as long as the pod has that container.
    */
   readonly missesApplication: boolean;
@@ -27,15 +29,30 @@ export interface ContainerCoverage {
 
 /** Compares the container names in a policy with those of one pod or one pod template. */
 export function findCoverage(
-  spec: WorkloadPolicySpec,
+  policy: WorkloadPolicy,
   { main, auxiliary }: DeclaredContainers,
 ): ContainerCoverage {
+  const { spec } = policy;
   const all = [...auxiliary, ...main];
   const unlisted = all.filter((name) => rulesOf(spec, name) === undefined);
   const unused = [...spec.rulesByContainer.keys()].filter((name) => !all.includes(name));
-  const coversMain = main.some((name) => isRestricted(spec, name));
+  const coversMain = main.some((name) => isRestricted(spec, name) && !hasOnlyFallback(policy, name));
   const isForAuxiliary = spec.rulesByContainer.size > 0 && unused.length === 0;
   return { unlisted, unused, missesApplication: main.length > 0 && !coversMain && !isForAuxiliary };
+}
+
+/**
+ * Whether the policy was learned for one workload, and has only its `defaultRules` for this container. Those allow every
+ * program of the image, so they are no substitute for the allow-list that was learned.
+ */
+export function hasOnlyFallback(policy: WorkloadPolicy, container: string): boolean {
+  return hasFallback(policy) && !policy.spec.rulesByContainer.has(container);
+}
+
+/** Whether the policy was learned for one workload, and has `defaultRules` for the containers that learning did not see. */
+export function hasFallback(policy: WorkloadPolicy): boolean {
+  const { metadata, spec } = policy;
+  return spec.defaultRules !== undefined && metadata.labels.has(PROMOTED_FROM_LABEL) && !isImplicit(policy);
 }
 
 /** Reads the container names of a pod or a pod template. The spec is untrusted, so malformed entries are skipped. */

@@ -14,6 +14,8 @@ export const CLUSTER_WORKLOAD_POLICY_PLURAL = 'clusterworkloadpolicies';
 export const POLICY_LABEL = `${GROUP}/policy`;
 /** Pod label: `monitor` asks for monitor mode, which applies until the policy's `allowPodMonitorUntil`. */
 export const MODE_LABEL = `${GROUP}/mode`;
+/** Proposal annotation: the `defaultRules` of the policy that promotion creates, as JSON. */
+export const DEFAULT_RULES_ANNOTATION = `${GROUP}/default-rules`;
 /** Proposal annotation: the name of the policy that promotion creates. */
 export const POLICY_NAME_ANNOTATION = `${GROUP}/policy-name`;
 /**

@@ -34,10 +34,13 @@ export type ObjectOf<R extends Fields, O extends Fields> = { readonly [K in keyo
 const MAX_ERRORS = 50;
 const ITEMS_PER_STEP = 32;
 
-/** Validates a whole object, and returns its typed value or up to {@link MAX_ERRORS} errors. */
-export function parseWith<T>(check: Check<T>, input: unknown): Parsed<T> {
+/**
+ * Validates a whole object, and returns its typed value or up to {@link MAX_ERRORS} errors.
+ * @param at the path at which the errors say that the object is
+ */
+export function parseWith<T>(check: Check<T>, input: unknown, at: PathSegment[] = []): Parsed<T> {
   const findings: Findings = { errors: [] };
-  return toParsed(check(input, [], findings), findings);
+  return toParsed(check(input, at, findings), findings);
 }
 
 /**

@@ -1,5 +1,6 @@
 // Decides whether the node of a pod is known to enforce the current version of the pod's policies. If that is not
 // known, the functions return an `EnforcementProblem` that names the cause.
+import { hasFallback } from '../../policy/container-coverage.ts';
 import { describeExclusion, isPlatformExclusion } from './agent-placement.ts';
 import { MAX_STATUS_NODES } from '../../resources/limits.ts';
 import {
@@ -176,15 +177,16 @@ export function findFormerProblem(facts: EnforcementFacts): EnforcementProblem |
 /**
  * Whether some node may still enforce this policy for all pods of the namespace, even if the current spec does not ask
  * for that. There are two such cases:
- * - The last edit has not reached all nodes, and may have removed `binding.allPods`. A policy without `defaultRules` is
- *   assumed never to have had that field if it is written for one workload, or if pods still use it.
+ * - The last edit has not reached all nodes, and may have removed `binding.allPods`. A policy that was learned or has
+ *   no `defaultRules` is assumed never to have had that field if it is for one workload, or if pods still use it.
  * - The policy's `binding` cannot be parsed.
  */
 export function mayHaveApplied(policy: WorkloadPolicy): boolean {
   const { metadata, spec, status } = policy;
   if (mayBindAnyPod(policy)) return true;
   const isOfWorkload = (spec.binding.workload ?? workloadOfProposal(metadata.name)) !== undefined;
-  const isGeneral = spec.defaultRules !== undefined || !(isOfWorkload || status?.pods);
+  const isGeneral =
+    (spec.defaultRules !== undefined && !hasFallback(policy)) || !(isOfWorkload || status?.pods);
   const isEverywhere = rolloutOf(policy) === 'ready' && status !== undefined && countLost(status) === 0;
   return isGeneral && (metadata.generation ?? 1) > 1 && !isEverywhere;
 }

@@ -2,6 +2,7 @@
 // Reports all show this state.
 import { type AppliedPolicy, type NamespacePolicies, selectPolicies } from '../../policy/applied-policies.ts';
 import type { GateRefusal } from '../../resources/container-event.ts';
+import { hasOnlyFallback } from '../../policy/container-coverage.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { comparesWithImage, hasConditions, isEnabled, SWITCH_NAMES } from '../../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
@@ -157,14 +158,26 @@ export function stateOfPod(
     findEnforcementProblem(enforcement, listPoliciesToConfirm(named, containers));
   if (enforcementProblem !== undefined) return toProblemVerdict(enforcementProblem);
   const byRules = judgeRules(containers);
-  if (byRules.state !== 'protected') return toUnprotectedVerdict(byRules);
+  const note = byRules.note || (named === undefined ? '' : describeRenamed(named, pod));
+  if (byRules.state !== 'protected') return toUnprotectedVerdict({ ...byRules, note });
   const doubt = findOverlayDoubt(
     pod,
     containers.flatMap(({ enforced }) => enforced),
   );
   return doubt === undefined
-    ? toVerdict('protected')
+    ? toVerdict('protected', note)
     : { ...toProblemVerdict(doubt), noteKind: 'hiddenEvents' };
+}
+
+/** Returns a note if a learned policy names a container that the pod lacks, and has only default rules for another. */
+function describeRenamed(policy: WorkloadPolicy, { containers, images = [] }: PodFacts): string {
+  const unnamed = containers.filter((name) => hasOnlyFallback(policy, name));
+  if (unnamed.length === 0) return '';
+  // `containers` lacks the init containers that have finished, but `images` has them.
+  const present = new Set([...containers, ...images.map(([name]) => name)]);
+  const missing = [...policy.spec.rulesByContainer.keys()].filter((name) => !present.has(name));
+  if (missing.length === 0) return '';
+  return `the pod has no container ${missing.join(', ')}, and only the default rules apply to ${unnamed.join(', ')}`;
 }
 
 /**

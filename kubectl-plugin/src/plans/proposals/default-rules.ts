@@ -1,0 +1,61 @@
+// Derives the `defaultRules` of a learned policy. They apply to the containers that learning has not seen, such as a
+// container that a chart has renamed, a new sidecar, or a container of `kubectl debug`.
+import { observationsOf } from '@runtime-enforcer/api/learning/call-graph';
+import { loadsOf } from '@runtime-enforcer/api/learning/learned-files';
+import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
+import { DEFAULT_RULES_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
+import { joinSettings, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import type { Connection } from '../../cluster/connection.ts';
+import { readNamespace } from '../../model/namespace-reader.ts';
+import { NEW_SETTINGS } from '../protect/init-files.ts';
+
+/**
+ * Returns rules that allow the files of any image, as `protect cluster` does. They also allow the written files that the
+ * proposal's containers may run or load, because a renamed container still needs those.
+ */
+export function deriveDefaultRules(proposal: WorkloadPolicyProposal): Settings {
+  const ofContainers = Array.from(proposal.spec.rulesByContainer, ([name, { executables }]): Settings => {
+    const observations = observationsOf(proposal, name);
+    const files = [
+      ...observations.map(({ executablePath, fileState }) => ({ path: executablePath, fileState })),
+      ...(loadsOf(observations).files ?? []),
+    ];
+    const { allowedPatterns = [], allowedDrift = [], allowedLibraries = [] } = executables;
+    const written = new Set<string>(allowedDrift);
+    for (const { path, fileState = 'Image' } of files) if (fileState !== 'Image') written.add(path);
+    const allowed = executables.allowed.filter((path) => written.has(path));
+    return {
+      ...(allowed.length > 0 && { allowed }),
+      ...(allowedPatterns.length > 0 && { allowedPatterns }),
+      ...(allowedDrift.length > 0 && { allowedDrift }),
+      ...(allowedLibraries.length > 0 && { allowedLibraries }),
+      ...(executables.libraries === 'Allow' && { libraries: 'Allow' }),
+      ...(executables.memoryFiles === 'Allow' && { memoryFiles: 'Allow' }),
+    };
+  });
+  return joinSettings(NEW_SETTINGS, ...ofContainers);
+}
+
+/** Returns the proposal with the annotation that gives its policy these default rules, or none if they are undefined. */
+export function withDefaultRules(proposal: KubeObject, executables: Settings | undefined): KubeObject {
+  const { [DEFAULT_RULES_ANNOTATION]: previous, ...others } = proposal.metadata.annotations ?? {};
+  if (executables === undefined && previous === undefined) return proposal;
+  const annotations = {
+    ...others,
+    ...(executables && { [DEFAULT_RULES_ANNOTATION]: JSON.stringify({ executables }) }),
+  };
+  return { ...proposal, metadata: { ...proposal.metadata, annotations } };
+}
+
+/** Returns whether the proposal's namespace has a default policy, or whether the user may not find that out. */
+export async function mayHaveDefaultPolicy(
+  { reader }: Connection,
+  { metadata }: KubeObject,
+): Promise<boolean> {
+  const { policies, forbidden } = await readNamespace(reader, metadata.namespace ?? '', {
+    policies: 'optional',
+  });
+  return forbidden.length > 0 || findNamespaceDefault(policies) !== undefined;
+}
