@@ -273,7 +273,9 @@ describe('a program that an injection has started', () => {
     for (const path of ['/usr/bin/ping', '/usr/bin/id']) web.exec(path, { caller: SHELL });
     web.exec('/usr/bin/cat');
     expect((await print(cluster, 'violations')).match(/To allow \/\S+/g)).toEqual(['To allow /usr/bin/cat,']);
-    expect(await cluster.run('policy allow web --from-violations', { exitCode: 3 })).toContain('/usr/bin/id may be an attack');
+    expect(await cluster.run('policy allow web --from-violations', { exitCode: 3 })).toContain(
+      '/usr/bin/id may be an attack',
+    );
     await cluster.untilQuiet();
     const verdicts = ['/usr/bin/ping', '/usr/bin/id'].map((path) => web.exec(path, { caller: SHELL }));
     expect(verdicts).toEqual(['allowed', 'reported']);
@@ -292,7 +294,9 @@ describe('allowing all violations of a shell that the allow-list lacks', () => {
       web.exec(SHELL, shell(text));
       await cluster.untilQuiet();
     }
-    await cluster.run(`policy allow web --from-violations --wait ${option}`.trim(), { exitCode: option === '' ? 3 : 0 });
+    await cluster.run(`policy allow web --from-violations --wait ${option}`.trim(), {
+      exitCode: option === '' ? 3 : 0,
+    });
     expect(texts.map((text) => web.exec(SHELL, shell(text)))).toEqual([honest, 'denied']);
   });
 

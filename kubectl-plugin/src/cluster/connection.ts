@@ -5,7 +5,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeConfig } from '@kubernetes/client-node';
-import { type ApiClient, createApiClient, type ApiRequest } from '@runtime-enforcer/kube/api-client';
+import {
+  type ApiClient,
+  createApiClient,
+  type ApiRequest,
+  mayChangeObjects,
+} from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
 import { kubectl } from '../base/command.ts';
@@ -105,8 +110,7 @@ export function withNewReader(connection: Omit<Connection, 'reader'>): Connectio
     try {
       return await client.request(given);
     } finally {
-      const { method = 'GET', query } = given;
-      if (method !== 'GET' && query?.['dryRun'] === undefined) reader.forget();
+      if (mayChangeObjects(given)) reader.forget();
     }
   };
   return { ...connection, client: { ...client, request }, reader };

@@ -363,7 +363,10 @@ describe('after a denial', () => {
     'policy allow --from-violations %s lists the files of next year too',
     async (option) => {
       const { run, follow, passing, spec } = await deny(days);
-      const output = await run(`policy allow cluster-policy --from-violations ${option}`.trim(), option === '' ? 3 : 0);
+      const output = await run(
+        `policy allow cluster-policy --from-violations ${option}`.trim(),
+        option === '' ? 3 : 0,
+      );
       // A denied command with a pipe may be an injection, so it is allowed only if the user names it.
       if (option === '') await follow(ALLOW, output);
       expect(spec().exceptions.at(-1)?.executables?.allowedShellCommands).toEqual([

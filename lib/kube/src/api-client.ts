@@ -216,3 +216,8 @@ function statusOf(text: string): unknown {
 function describe({ method = 'GET', path }: ApiRequest): string {
   return `${method} ${path}`;
 }
+
+/** Returns whether the API server may store something for this request, which it never does for a dry run. */
+export function mayChangeObjects({ method = 'GET', query }: ApiRequest): boolean {
+  return method !== 'GET' && query?.['dryRun'] === undefined;
+}

@@ -22,7 +22,9 @@ async function startTrial(replicas: number) {
   const accept = async () => {
     await cluster.untilQuiet();
     // The shell that ran before the recording began cannot be allowed.
-    const offer = await cluster.run('policy allow cluster-policy-trial --from-violations --wait', { exitCode: 3 });
+    const offer = await cluster.run('policy allow cluster-policy-trial --from-violations --wait', {
+      exitCode: 3,
+    });
     await cluster.untilQuiet();
     return offer;
   };

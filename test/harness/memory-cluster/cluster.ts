@@ -153,7 +153,8 @@ export class MemoryCluster {
   /** Runs `kubectl runtime-enforcer LINE`, and returns its output. @throws unless it exits with 0 */
   async run(line: string | readonly string[], options: RunOptions = {}): Promise<string> {
     const { code, stdout, stderr } = await this.tryRun(line, options);
-    if (code !== (options.exitCode ?? 0)) throw new Error(`${[line].flat().join(' ')}: exit code ${code}\n${stdout}${stderr}`);
+    if (code !== (options.exitCode ?? 0))
+      throw new Error(`${[line].flat().join(' ')}: exit code ${code}\n${stdout}${stderr}`);
     return stdout + stderr;
   }
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { CommandContext } from '../../cluster/command-context.ts';
+import { type Connection, withNewReader } from '../../cluster/connection.ts';
 import { ROOT } from '../root-command.ts';
 import { complete } from './complete.ts';
 
@@ -14,7 +15,7 @@ function context(paths: readonly string[]): CommandContext {
     status: { violations },
   };
   const request = async () => await Promise.resolve(policy);
-  const connection = { client: { request }, namespace: 'shop' };
+  const connection = withNewReader({ client: { request }, namespace: 'shop' } as unknown as Connection);
   return { connect: async () => await Promise.resolve(connection) } as unknown as CommandContext;
 }
 
