@@ -88,7 +88,8 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const rows = states.flatMap((state) => found.filter((row) => row.state === state));
   for (const row of rows.filter((each) => hasNote(each, 'unlistable')))
     terminal.note(escapeUnprintable(`warning: ${row.kind} ${row.namespace}/${row.name}: ${UNLISTABLE_NOTE}`));
-  for (const row of rows.filter((each) => hasNote(each, 'uncheckedStart') || hasNote(each, 'waitsForAgent')))
+  const urgent = ['uncheckedStart', 'waitsForAgent', 'renamed'] as const;
+  for (const row of rows.filter((each) => urgent.some((kind) => hasNote(each, kind))))
     terminal.note(escapeUnprintable(`warning: ${row.kind} ${row.namespace}/${row.name}: ${row.note}`));
   for (const row of rows.filter(({ pods, state }) => pods === 0 && state === 'notEnforceable'))
     terminal.note(

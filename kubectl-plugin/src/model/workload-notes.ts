@@ -6,6 +6,7 @@ export interface WorkloadNote {
   readonly kind?:
     | 'monitorEnd'
     | 'hiddenEvents'
+    | 'renamed'
     | 'uncheckedStart'
     | 'unlistable'
     | 'waitsForAgent'

@@ -64,10 +64,10 @@ export interface ExplainedState<State = PodState> {
   /** An explanation of the state for the user, or an empty string. */
   readonly note: string;
   /**
-   * Set if `note` only says when a temporary monitor mode ends, that a pod waits for its node's agent, or that only
-   * Events could confirm its protection.
+   * Set if `note` only says when a temporary monitor mode ends, that a pod waits for its node's agent, that only
+   * Events could confirm its protection, or that a container seems to be renamed.
    */
-  readonly noteKind?: 'monitorEnd' | 'waitsForAgent' | 'hiddenEvents';
+  readonly noteKind?: 'monitorEnd' | 'waitsForAgent' | 'hiddenEvents' | 'renamed';
 }
 
 export interface StateOfPod extends ExplainedState {
@@ -158,26 +158,30 @@ export function stateOfPod(
     findEnforcementProblem(enforcement, listPoliciesToConfirm(named, containers));
   if (enforcementProblem !== undefined) return toProblemVerdict(enforcementProblem);
   const byRules = judgeRules(containers);
-  const note = byRules.note || (named === undefined ? '' : describeRenamed(named, pod));
-  if (byRules.state !== 'protected') return toUnprotectedVerdict({ ...byRules, note });
+  const renamed = named && byRules.note === '' ? noteRenamed(named, pod) : undefined;
+  if (byRules.state !== 'protected') return toUnprotectedVerdict({ ...byRules, ...renamed });
   const doubt = findOverlayDoubt(
     pod,
     containers.flatMap(({ enforced }) => enforced),
   );
   return doubt === undefined
-    ? toVerdict('protected', note)
+    ? { ...toVerdict('protected'), ...renamed }
     : { ...toProblemVerdict(doubt), noteKind: 'hiddenEvents' };
 }
 
 /** Returns a note if a learned policy names a container that the pod lacks, and has only default rules for another. */
-function describeRenamed(policy: WorkloadPolicy, { containers, images = [] }: PodFacts): string {
+function noteRenamed(
+  policy: WorkloadPolicy,
+  { containers, images = [] }: PodFacts,
+): Omit<ExplainedState, 'state'> | undefined {
   const unnamed = containers.filter((name) => hasOnlyFallback(policy, name));
-  if (unnamed.length === 0) return '';
+  if (unnamed.length === 0) return undefined;
   // `containers` lacks the init containers that have finished, but `images` has them.
   const present = new Set([...containers, ...images.map(([name]) => name)]);
   const missing = [...policy.spec.rulesByContainer.keys()].filter((name) => !present.has(name));
-  if (missing.length === 0) return '';
-  return `the pod has no container ${missing.join(', ')}, and only the default rules apply to ${unnamed.join(', ')}`;
+  if (missing.length === 0) return undefined;
+  const note = `the pod has no container ${missing.join(', ')}, and only the default rules apply to ${unnamed.join(', ')}`;
+  return { note, noteKind: 'renamed' };
 }
 
 /**
