@@ -107,14 +107,17 @@ it.each(['only-images ns/shop --yes', 'only-images'])(
     web.exec(...shell('date'));
     await cluster.untilQuiet();
     const allow = `policy allow ${operands} --from-violations --wait`;
-    const output = await cluster.run(allow, { exitCode: operands.includes('ns/') ? 0 : 3 });
+    const leftOut = { exitCode: operands.includes('ns/') ? 0 : 3 };
+    const output = await cluster.run(allow, leftOut);
     expect(output).toContain('Neither an acknowledgement nor a new image ends');
     expect(web.exec(...shell('date'))).toBe('reported');
     // A script that pastes the printed commands must not allow the suspected file.
     expect(findCommands(output, 'policy').join()).not.toContain('miner');
 
     const [, ending = ''] = /end the suspicion with "(.*)"/.exec(output) ?? expect.fail(output);
-    expect(await cluster.run(`${allow} --context staging`)).toContain(`"${ending} --context staging"`);
+    expect(await cluster.run(`${allow} --context staging`, leftOut)).toContain(
+      `"${ending} --context staging"`,
+    );
     await runAll(cluster, [ending]);
     await cluster.run(allow);
     expect(web.exec(...shell('date'))).toBe('allowed');
