@@ -3,7 +3,6 @@ import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { openCollectorExport } from '@runtime-enforcer/telemetry/collector-export';
 import type { LogExport } from '@runtime-enforcer/telemetry/log-export';
-import { createTlsFromStore } from '@runtime-enforcer/telemetry/tls-source';
 import type { ClusterOptions } from '../options/cluster-options.ts';
 import type { RunContext } from '../node/run-context.ts';
 import { VIOLATION_SCOPE } from '../violations/violation-export.ts';
@@ -36,7 +35,7 @@ export async function openExport(
       'k8s.node.name': options.nodeName,
     },
     log,
-    tls: isOwn && certificates !== undefined ? createTlsFromStore(certificates) : undefined,
+    tls: isOwn ? certificates : undefined,
   });
   stops.add('export', EXPORT_STOP_MS, () => collector.stop(EXPORT_STOP_MS));
   metrics.observeExport(collector.isMisconfigured);

@@ -1,4 +1,4 @@
-import { KeyObject, webcrypto } from 'node:crypto';
+import { KeyObject, webcrypto, createPrivateKey } from 'node:crypto';
 // @peculiar/x509 needs this polyfill to be loaded first.
 import 'reflect-metadata';
 import {
@@ -9,7 +9,6 @@ import {
   type Extension,
   KeyUsageFlags,
   KeyUsagesExtension,
-  PemConverter,
   SubjectAlternativeNameExtension,
   SubjectKeyIdentifierExtension,
   X509Certificate,
@@ -86,7 +85,7 @@ export async function issueCertificate(
     notBefore,
     notAfter: notAfter < issuer.notAfter ? notAfter : issuer.notAfter,
     publicKey: keys.publicKey,
-    signingKey: await signingKey(authority.key),
+    signingKey: createPrivateKey(authority.key).toCryptoKey(KEY_ALGORITHM, false, ['sign']),
     signingAlgorithm: SIGNING_ALGORITHM,
     extensions: await leafExtensions(request, issuer, keys.publicKey),
   });
@@ -121,12 +120,6 @@ function validity({ now, validForMs }: AuthorityRequest): { notBefore: Date; not
     notBefore: new Date(now.getTime() - CLOCK_TOLERANCE_MS),
     notAfter: new Date(now.getTime() + validForMs),
   };
-}
-
-async function signingKey(pem: string): Promise<webcrypto.CryptoKey> {
-  return await webcrypto.subtle.importKey('pkcs8', PemConverter.decodeFirst(pem), KEY_ALGORITHM, false, [
-    'sign',
-  ]);
 }
 
 function certifiedKey(certificate: X509Certificate, key: webcrypto.CryptoKey): CertifiedKey {

@@ -1,9 +1,8 @@
 // Holds the validated key pair of a directory, and reads it again when the files change.
 
-import { describeError } from '@runtime-enforcer/api/base/errors';
 import { type CertificateFileNames, readCertificateDirectory } from './certificate-directory.ts';
-import { isSameKeyPair, type KeyPair, parseKeyPair } from './key-pair.ts';
-import { createReloading } from './reloading.ts';
+import { type KeyPair, parseKeyPair } from './key-pair.ts';
+import { createReloadedFiles, type ReloadedFiles } from './reloading.ts';
 
 export interface CertificateStoreOptions {
   /** The directory that holds `tls.crt`, `tls.key` and `ca.crt`. It is usually a mounted volume. */
@@ -25,13 +24,12 @@ export interface CertificateStoreOptions {
   readonly now?: () => Date;
 }
 
-export interface CertificateStore {
+export interface CertificateStore extends ReloadedFiles<KeyPair> {
   /**
    * Reads the directory and starts to watch it.
    * @throws CertificateError if there is no valid pair and no placeholder; the store is not started then
    */
   start(): Promise<void>;
-  stop(): void;
   /**
    * Returns the last key pair that was valid when it was read, or the pair from `placeholder` if there has been none.
    * The pair may have expired since, so check `notAfter`.
@@ -39,10 +37,6 @@ export interface CertificateStore {
    * @throws Error if the store has not been started
    */
   current(): KeyPair;
-  /** Reads the directory now. Returns whether the pair changed. */
-  reload(): Promise<boolean>;
-  /** Calls the listener with each new pair. Returns a function that removes the listener. */
-  onChange(listener: (pair: KeyPair) => void): () => void;
 }
 
 /**
@@ -51,71 +45,23 @@ export interface CertificateStore {
  */
 export function createCertificateStore(options: CertificateStoreOptions): CertificateStore {
   const { directory, names, onRefused, placeholder, pollMs, now = () => new Date() } = options;
-  const listeners = new Set<(pair: KeyPair) => void>();
-  let pair: KeyPair | undefined;
-  let reading: Promise<boolean> = Promise.resolve(false);
-  let lastRefusal: string | undefined;
-
-  /**
-   * Reads the files, and returns whether they changed. Reads run one after another, so that a slow read of old files
-   * cannot overwrite a newer result.
-   */
-  function read(): Promise<boolean> {
-    reading = reading
-      .catch(() => false)
-      .then(async () => {
-        const next = parseKeyPair(await readCertificateDirectory(directory, names), now());
-        if (pair !== undefined && isSameKeyPair(pair, next)) return false;
-        pair = next;
-        return true;
-      });
-    return reading;
-  }
-
-  function notify(): void {
-    if (pair === undefined) return;
-    for (const listener of listeners) {
-      try {
-        listener(pair);
-      } catch (error) {
-        onRefused(error);
-      }
-    }
-  }
-
-  async function reload(): Promise<boolean> {
-    try {
-      const changed = await read();
-      lastRefusal = undefined;
-      if (changed) notify();
-      return changed;
-    } catch (error) {
-      const refusal = describeError(error);
-      if (refusal !== lastRefusal) onRefused(error);
-      lastRefusal = refusal;
-      return false;
-    }
-  }
-
-  const isValid = (): boolean => lastRefusal === undefined;
-  const reloading = createReloading({ directories: [directory], reload, isValid, pollMs });
-
+  const files = createReloadedFiles({
+    directories: [directory],
+    read: async () => parseKeyPair(await readCertificateDirectory(directory, names), now()),
+    onRefused,
+    pollMs,
+  });
+  let temporaryPair: KeyPair | undefined;
   return {
+    ...files,
     async start() {
-      await reloading.watch();
-      if (placeholder === undefined) await read();
-      else if (!(await reload())) pair ??= await placeholder();
-      reloading.start();
+      await files.start(placeholder === undefined ? 'required' : 'optional');
+      if (files.current() === undefined) temporaryPair = await placeholder?.();
     },
-    stop: () => reloading.stop(),
     current() {
+      const pair = files.current() ?? temporaryPair;
       if (pair === undefined) throw new Error('the certificate store has not been started');
       return pair;
-    },
-    reload,
-    onChange(listener) {
-      listeners.add(listener);
-      return () => listeners.delete(listener);
     },
   };
 }

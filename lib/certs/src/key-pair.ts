@@ -106,10 +106,3 @@ function requireCurrent(file: string, certificate: X509Certificate, now: Date): 
     );
   }
 }
-
-/** Whether two key pairs have the same certificate, key and trusted authorities. */
-export function isSameKeyPair(one: Partial<KeyPair>, other: Partial<KeyPair>): boolean {
-  return (
-    one.certificate === other.certificate && one.key === other.key && one.authorities === other.authorities
-  );
-}

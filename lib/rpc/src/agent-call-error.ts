@@ -15,6 +15,16 @@ export type AgentCallProblem =
   | 'incompatible'
   | 'failed';
 
+const PROBLEMS = new Map<status | undefined, AgentCallProblem>([
+  [status.UNAVAILABLE, 'unreachable'],
+  [status.DEADLINE_EXCEEDED, 'deadline'],
+  [status.PERMISSION_DENIED, 'forbidden'],
+  [status.UNAUTHENTICATED, 'forbidden'],
+  [status.CANCELLED, 'cancelled'],
+  [status.UNIMPLEMENTED, 'incompatible'],
+  [status.INTERNAL, 'incompatible'],
+]);
+
 /** A failed call to an agent. The message names the agent. */
 export class AgentCallError extends Error {
   override readonly name = 'AgentCallError';
@@ -35,24 +45,5 @@ export function toAgentCallError(agent: string, error: unknown): AgentCallError 
   if (error instanceof AgentCallError) return error;
   const { code, details } = error as Partial<ServiceError>;
   const text = details ?? describeError(error);
-  return new AgentCallError(problemOf(code), `agent ${agent}: ${text}`, { cause: error });
-}
-
-function problemOf(code: status | undefined): AgentCallProblem {
-  switch (code) {
-    case status.UNAVAILABLE:
-      return 'unreachable';
-    case status.DEADLINE_EXCEEDED:
-      return 'deadline';
-    case status.PERMISSION_DENIED:
-    case status.UNAUTHENTICATED:
-      return 'forbidden';
-    case status.CANCELLED:
-      return 'cancelled';
-    case status.UNIMPLEMENTED:
-    case status.INTERNAL:
-      return 'incompatible';
-    default:
-      return 'failed';
-  }
+  return new AgentCallError(PROBLEMS.get(code) ?? 'failed', `agent ${agent}: ${text}`, { cause: error });
 }

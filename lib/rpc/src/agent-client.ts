@@ -175,12 +175,13 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
     }
   }
 
-  async function* pages<P extends { readonly nextPageToken: string }>(
-    page: (pageToken: string) => Promise<P>,
-  ): AsyncGenerator<P, void> {
-    let pageToken = '';
+  async function* pages<
+    Request extends { readonly pageToken: string },
+    Page extends { readonly nextPageToken: string },
+  >(method: MethodDefinition<Request, Page>, first: Request): AsyncGenerator<Page, void> {
+    let { pageToken } = first;
     for (let count = 0; count < MAX_PAGES; count++) {
-      const next = await page(pageToken);
+      const next = await call(method, { ...first, pageToken });
       yield next;
       pageToken = next.nextPageToken;
       if (pageToken === '') return;
@@ -198,21 +199,16 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
     },
     async listPoliciesStatus() {
       const policies = new Map<string, ReportedPolicy>();
-      for await (const page of pages((pageToken) => call(observerMethods.listPoliciesStatus, { pageToken })))
+      for await (const page of pages(observerMethods.listPoliciesStatus, { pageToken: '' }))
         for (const [key, policy] of page.policies) policies.set(key, policy);
       return policies;
     },
     async *listPods({ namespace: wanted = '', podName: wantedPod = '' } = {}) {
-      const request = { namespace: wanted, podName: wantedPod };
-      for await (const { pods } of pages((pageToken) =>
-        call(observerMethods.listPods, { ...request, pageToken }),
-      ))
-        yield* pods;
+      const request = { namespace: wanted, podName: wantedPod, pageToken: '' };
+      for await (const { pods } of pages(observerMethods.listPods, request)) yield* pods;
     },
     async *listBindings() {
-      for await (const { bindings } of pages((pageToken) =>
-        call(observerMethods.listBindings, { pageToken }),
-      ))
+      for await (const { bindings } of pages(observerMethods.listBindings, { pageToken: '' }))
         yield* bindings;
     },
     async isServing() {

@@ -17,7 +17,6 @@ export interface CallGuardOptions {
   readonly allowed: ReadonlyMap<string, readonly ClientRole[]>;
   readonly log: RpcLog;
   readonly requestMs?: number | undefined;
-  readonly now?: () => Date;
 }
 
 interface Refusal {
@@ -30,14 +29,14 @@ interface Refusal {
  * read. The interceptor also ends a call whose request does not arrive in time.
  */
 export function createCallGuard(options: CallGuardOptions): ServerInterceptor {
-  const { requestMs = REQUEST_MS, now = () => new Date() } = options;
+  const { requestMs = REQUEST_MS } = options;
   const refusals = createRefusalLog(options.log);
 
   const refusalOf = (call: ServerInterceptingCallInterface, path: string): Refusal | undefined => {
     const raw = call.getAuthContext().sslPeerCertificate?.raw;
     if (raw === undefined) return { code: status.UNAUTHENTICATED, details: 'no client certificate' };
     const { name, role, notAfter } = clientIdentity(new X509Certificate(raw), options.clients);
-    if (notAfter <= now()) {
+    if (notAfter <= new Date()) {
       const details = `the certificate of ${name} expired at ${notAfter.toISOString()}: connect with a new one`;
       return { code: status.UNAUTHENTICATED, details };
     }

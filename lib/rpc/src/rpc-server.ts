@@ -151,11 +151,8 @@ export function createRpcServer(options: RpcServerOptions): RpcServer {
     const { signal } = ended;
     const timer = setTimeout(() => ended.abort(), watchMs * (0.9 + 0.2 * Math.random()));
     call.once('cancelled', () => ended.abort());
-    for (const oldest of watches) {
-      if (watches.size < MAX_WATCHES) break;
-      oldest.abort();
-      watches.delete(oldest);
-    }
+    const [oldest] = watches;
+    if (watches.size >= MAX_WATCHES) oldest?.abort();
     watches.add(ended);
     signal.addEventListener('abort', () => {
       clearTimeout(timer);

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { issueCertificate } from '@runtime-enforcer/certs/authority';
+import { issueCertificate, createAuthority } from '@runtime-enforcer/certs/authority';
 import { createCompanyAuthorities } from '@runtime-enforcer/certs/testing/company-authorities';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openCollectorExport } from './collector-export.ts';
@@ -79,6 +79,27 @@ describe.each(OTLP_PROTOCOLS)('an export by %s', (protocol) => {
     await expect.poll(() => exporter?.counts().exported.records, POLL).toBe(1);
     expect(tunnels).toEqual([`${HOST}:443 Basic ${btoa('me:p@ss')}`]);
     expect([isMisconfigured(), log()]).toEqual([false, '']);
+  });
+
+  it('keeps its connection until the certificate files change', async () => {
+    const { tunnels, environment } = await behindProxy(() => ({}));
+    const ownCaFile = join(await mkdtemp(join(directory, 'own-')), 'ca.crt');
+    await writeFile(ownCaFile, authority.certificate);
+    const { exporter } = await exportWith(`https://${HOST}`, {
+      ...environment,
+      OTEL_EXPORTER_OTLP_CERTIFICATE: ownCaFile,
+    });
+    const emitAndCount = () => {
+      exporter?.emit({ name: 'event', severity: 'INFO', attributes: {} });
+      return exporter?.counts();
+    };
+    await expect.poll(() => exporter?.counts().exported.records, POLL).toBe(1);
+    await expect.poll(() => emitAndCount()?.exported.records, POLL).toBeGreaterThan(1);
+    expect([tunnels.length, exporter?.counts().failures]).toEqual([1, 0]);
+
+    // The new authority has not signed the collector's certificate, so only the old connection would still work.
+    await writeFile(ownCaFile, (await createAuthority({ commonName: 'other', ...validity })).certificate);
+    await expect.poll(() => emitAndCount()?.failures, POLL).toBeGreaterThan(0);
   });
 
   it('sends a record at most once through the proxy', async () => {

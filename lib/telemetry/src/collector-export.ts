@@ -35,7 +35,8 @@ export async function openCollectorExport(options: {
     return { exporter: undefined, isMisconfigured: () => true, stop: () => Promise.resolve() };
   };
   if ('problem' in settings) return disabled(settings.problem);
-  const tls = options.tls ?? (await openTlsFiles(settings, log));
+  const files = options.tls === undefined ? await openTlsFiles(settings, log) : undefined;
+  const tls = options.tls ?? files;
   try {
     const target = tls === undefined ? settings : { ...settings, tls };
     const exporter = createLogExport({ target, scope, resource, log });
@@ -45,19 +46,16 @@ export async function openCollectorExport(options: {
         settings.ignored !== undefined || (tls !== undefined && tls.current() === undefined),
       async stop(timeoutMs) {
         await exporter.stop(timeoutMs);
-        tls?.stop();
+        files?.stop();
       },
     };
   } catch (error) {
-    tls?.stop();
+    files?.stop();
     return disabled(describeError(error));
   }
 }
 
-async function openTlsFiles(
-  { caFile, clientCertificateFile, clientKeyFile }: OtlpOptions,
-  log: Logger,
-): Promise<TlsSource | undefined> {
+async function openTlsFiles({ caFile, clientCertificateFile, clientKeyFile }: OtlpOptions, log: Logger) {
   if (caFile === undefined && clientCertificateFile === undefined) return undefined;
   const files = { authorities: caFile, certificate: clientCertificateFile, key: clientKeyFile };
   return await createTlsFromFiles(files, (err) =>

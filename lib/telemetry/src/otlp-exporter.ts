@@ -62,21 +62,20 @@ export function usesTls({ protocol, endpoint, tls }: OtlpTarget): boolean {
 export function createOtlpExporter(target: OtlpTarget, timeoutMs: number): OtlpExporter {
   const isSecure = usesTls(target);
   let transport: OtlpTransport | undefined;
-  let isStale = false;
-  const endChanges = target.tls?.onChange(() => (isStale = true));
+  let usedMaterial: TlsMaterial | undefined;
   const disconnect = (): void => {
     transport?.close();
     transport = undefined;
-    isStale = false;
   };
   return {
     async send(records) {
       try {
         const request = ProtobufLogsSerializer.serializeRequest(records);
         if (request === undefined) throw new Error('the records cannot be encoded');
-        if (isStale) disconnect();
-        const material = target.tls === undefined ? {} : target.tls.current();
-        if (material === undefined)
+        const material = target.tls?.current();
+        if (material !== usedMaterial) disconnect();
+        usedMaterial = material;
+        if (target.tls !== undefined && material === undefined)
           return { kind: 'retryable', error: new Error('the certificate files are invalid') };
         transport ??= createTransport(target, isSecure ? contextOptions(material) : undefined, timeoutMs);
         const result = await transport.send(request);
@@ -88,10 +87,7 @@ export function createOtlpExporter(target: OtlpTarget, timeoutMs: number): OtlpE
         return { kind: 'refused', error };
       }
     },
-    stop() {
-      endChanges?.();
-      disconnect();
-    },
+    stop: disconnect,
   };
 }
 
@@ -126,7 +122,7 @@ function parseResponse(body: Uint8Array): ExportOutcome {
   }
 }
 
-function contextOptions({ authorities, certificate, key }: TlsMaterial): SecureContextOptions {
+function contextOptions({ authorities, certificate, key }: TlsMaterial = {}): SecureContextOptions {
   // Allow the configured authority to be an intermediate one instead of a root.
   const trust = authorities === undefined ? {} : { ca: authorities, allowPartialTrustChain: true };
   return { minVersion: MIN_VERSION, ...trust, cert: certificate, key };

@@ -4,9 +4,8 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { describeError } from '@runtime-enforcer/api/base/errors';
-import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
-import { createReloading } from '@runtime-enforcer/certs/reloading';
-import { isSameKeyPair } from '@runtime-enforcer/certs/key-pair';
+import { createReloadedFiles, type ReloadedFiles } from '@runtime-enforcer/certs/reloading';
+import type { Writable } from '@runtime-enforcer/api/base/writable';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 
@@ -21,29 +20,15 @@ export interface TlsMaterial {
 
 /** Certificates that can be replaced while the program runs. */
 export interface TlsSource {
-  /** Returns the last valid certificates, or undefined if the files have never been valid. */
+  /** Returns the last valid certificates, as the same object until they change, or undefined if there are none. */
   current(): TlsMaterial | undefined;
-  /** Calls the listener whenever the certificates change. Returns a function that removes the listener. */
-  onChange(listener: () => void): () => void;
-  stop(): void;
 }
 
-/** The paths of the PEM files that hold the trusted authorities, the client certificate and its key. */
+/** The paths of the PEM files that hold the trusted authorities, and the client certificate together with its key. */
 export interface TlsFiles {
   readonly authorities?: string | undefined;
   readonly certificate?: string | undefined;
   readonly key?: string | undefined;
-}
-
-/**
- * Wraps a certificate store as a {@link TlsSource}. The caller remains responsible for starting and stopping the store.
- */
-export function createTlsFromStore(store: CertificateStore): TlsSource {
-  return {
-    current: () => store.current(),
-    onChange: (listener) => store.onChange(listener),
-    stop: () => undefined,
-  };
 }
 
 /**
@@ -56,60 +41,28 @@ export async function createTlsFromFiles(
   files: TlsFiles,
   onRefused: (error: unknown) => void,
   pollMs?: number,
-): Promise<TlsSource> {
-  let material: TlsMaterial | undefined;
-  let refusal = '';
-  let reading = Promise.resolve();
-  const listeners = new Set<() => void>();
-  const read = async (): Promise<void> => {
-    try {
-      const next = await readMaterial(files);
-      refusal = '';
-      if (material !== undefined && isSameKeyPair(material, next)) return;
-      material = next;
-      for (const listener of listeners) listener();
-    } catch (error) {
-      const text = describeError(error);
-      if (text !== refusal) onRefused(error);
-      refusal = text;
-    }
-  };
+): Promise<ReloadedFiles<TlsMaterial>> {
   const paths = [files.authorities, files.certificate, files.key].filter((path) => path !== undefined);
-  const reloading = createReloading({
-    directories: paths.map((path) => dirname(path)),
-    reload: () => (reading = reading.then(read)),
-    isValid: () => refusal === '',
-    pollMs,
-  });
-  await reloading.watch();
-  await read();
-  reloading.start();
-  return {
-    current: () => material,
-    onChange(listener) {
-      listeners.add(listener);
-      return () => listeners.delete(listener);
-    },
-    stop: () => reloading.stop(),
-  };
+  const directories = paths.map((path) => dirname(path));
+  const source = createReloadedFiles({ directories, read: () => readMaterial(files), onRefused, pollMs });
+  await source.start('optional');
+  return source;
 }
 
 async function readMaterial(files: TlsFiles): Promise<TlsMaterial> {
-  if ((files.certificate === undefined) !== (files.key === undefined)) {
-    const only = files.certificate ?? files.key ?? '';
-    throw new Error(`${only}: set both the client certificate and its key, or neither`);
+  const material: Writable<TlsMaterial> = {};
+  if (files.authorities !== undefined) {
+    material.authorities = await readPem(files.authorities);
+    certificateOf(files.authorities, material.authorities);
   }
-  const authorities = files.authorities === undefined ? undefined : await readPem(files.authorities);
-  const certificate = files.certificate === undefined ? undefined : await readPem(files.certificate);
-  const key = files.key === undefined ? undefined : await readPem(files.key);
-  if (authorities !== undefined) certificateOf(files.authorities ?? '', authorities);
-  const trust = authorities === undefined ? {} : { authorities };
-  if (certificate === undefined || key === undefined) return trust;
-  const pair = certificateOf(files.certificate ?? '', certificate);
-  if (!pair.checkPrivateKey(privateKeyOf(files.key ?? '', key))) {
-    throw new Error(`${files.key ?? ''}: the key does not belong to ${files.certificate ?? ''}`);
+  if (files.certificate !== undefined && files.key !== undefined) {
+    material.certificate = await readPem(files.certificate);
+    material.key = await readPem(files.key);
+    const certificate = certificateOf(files.certificate, material.certificate);
+    if (!certificate.checkPrivateKey(privateKeyOf(files.key, material.key)))
+      throw new Error(`${files.key}: the key does not belong to ${files.certificate}`);
   }
-  return { ...trust, certificate, key };
+  return material;
 }
 
 async function readPem(path: string): Promise<string> {

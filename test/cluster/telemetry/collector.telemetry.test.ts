@@ -8,11 +8,7 @@ import { createViolationLog } from '@runtime-enforcer/agent/violations/violation
 import { createAuthority } from '@runtime-enforcer/certs/authority';
 import { createCertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { createLogExport, type LogExport } from '@runtime-enforcer/telemetry/log-export';
-import {
-  createTlsFromFiles,
-  createTlsFromStore,
-  type TlsSource,
-} from '@runtime-enforcer/telemetry/tls-source';
+import { createTlsFromFiles, type TlsSource } from '@runtime-enforcer/telemetry/tls-source';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { named } from '../../harness/chart/component-values.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
@@ -62,7 +58,7 @@ async function agentTls(): Promise<TlsSource> {
   const store = createCertificateStore({ directory: certificates.agent, onRefused: silent });
   await store.start();
   stops.push(() => store.stop());
-  return createTlsFromStore(store);
+  return store;
 }
 
 function violation(more: Partial<NodeViolation>): NodeViolation {
