@@ -1,3 +1,4 @@
+import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { Readable } from 'node:stream';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -98,4 +99,34 @@ it('a crashed agent does not count as running because its gate runs', () => {
   };
   expect(crashed([{ name: 'gate', state: { running: {} } }])).toEqual(crashed([]));
   expect(crashed([])).not.toContain('undetermined');
+});
+
+/** What an agent's pod and metrics show. */
+type Shown = Partial<{ role: string; barredPod: string; isReady: boolean; isRunning: boolean }>;
+
+it.each<[string, Shown, Shown, string]>([
+  ['the new agent waits', { role: 'owner' }, { role: 'standby' }, 'serving unready'],
+  ['the new agent has the node', { role: 'standby' }, { role: 'owner' }, 'standby unready'],
+  ['the new agent works', { role: 'standby' }, { role: 'owner', isReady: true }, 'standby serving'],
+  ['the previous agent takes the node back', { role: 'starting' }, {}, 'serving unready'],
+  ['the new agent is barred', { role: 'owner', barredPod: objectKey(NEW) }, {}, 'serving barred'],
+  ['an earlier pod was barred', { role: 'owner', barredPod: 'enforcer/gone' }, {}, 'serving unready'],
+  ['no role is known', {}, {}, 'undetermined unready'],
+  ['no role is known, and both are ready', {}, { isReady: true }, 'undetermined serving'],
+  ['no role is known, and the new agent does not run', {}, { isRunning: false }, 'serving unready'],
+  ['only the new agent is known to be on standby', {}, { role: 'standby' }, 'serving unready'],
+])('tells the two agents of a node apart when %s', (_title, previous, next, expected) => {
+  const metrics = new Map<string, { ok: true; value: string }>();
+  const toPod = (
+    { metadata }: typeof OLD,
+    { role, barredPod, isReady = false, isRunning = true }: Shown,
+  ): Pod => {
+    const pod = agentPod(metadata.name, metadata.creationTimestamp, isReady);
+    const barring = barredPod ? `runtime_enforcer_barred_agent_info{barred_pod="${barredPod}"} 1\n` : '';
+    if (role)
+      metrics.set(objectKey(pod), { ok: true, value: `runtime_enforcer_role{role="${role}"} 1\n${barring}` });
+    return { ...pod, status: { ...pod.status, phase: isRunning ? 'Running' : 'Pending' } };
+  };
+  const agents = [toPod(OLD, { isReady: true, ...previous }), toPod(NEW, next)];
+  expect([...agentStandings(agents, metrics).values()].join(' ')).toBe(expected);
 });

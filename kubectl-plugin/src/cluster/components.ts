@@ -154,10 +154,6 @@ function compareControllers(one: Pod, other: Pod): number {
 }
 
 /**
- * The namespaces in the chart value `admission.exemptNamespaces`. A cluster policy applies to such a namespace only if
- * its selector lists the namespace by name. During an upgrade, the controller's pods can have different lists.
- */
-/**
  * Returns whether no controller is ready. Returns false if that is unknown, for example because the user may not list
  * the controller's pods, or the controller runs outside the cluster.
  */
@@ -171,6 +167,10 @@ export function lacksController({ outage, agent, controller }: Components): bool
   return outage !== undefined && agent.length + controller.length > 0;
 }
 
+/**
+ * The namespaces in the chart value `admission.exemptNamespaces`. A cluster policy applies to such a namespace only if
+ * its selector lists the namespace by name. During an upgrade, the controller's pods can have different lists.
+ */
 interface ExemptNamespaces {
   /** The namespaces that every controller pod exempts. */
   readonly byAll: readonly string[];

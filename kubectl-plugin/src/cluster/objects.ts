@@ -1,5 +1,6 @@
 // This file reads, parses and updates Kubernetes objects for the commands. An update reads the object, changes it and
 // writes it back, and starts again after a conflict.
+import { toError } from '@runtime-enforcer/api/base/errors';
 import { isDeepStrictEqual } from 'node:util';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import {
@@ -436,4 +437,26 @@ function describeUnreadable(
   [first]: readonly FieldError[],
 ): string {
   return `${kind} ${quote(metadata.name)} cannot be read: ${first === undefined ? '' : formatFieldError(first)}`;
+}
+
+/** Wraps a parser so that it returns its error instead of throwing it. */
+export function orError<Value>(parse: (object: KubeObject) => Value): (object: KubeObject) => Value | Error {
+  return (object) => {
+    try {
+      return parse(object);
+    } catch (error) {
+      return toError(error);
+    }
+  };
+}
+
+export function isParsed<Value>(value: Value | Error): value is Value {
+  return !(value instanceof Error);
+}
+
+/** Collects the errors of those parsed objects whose spec or status could not be read. */
+export function errorsOf(results: readonly (object | Error)[]): readonly Error[] {
+  return results.flatMap((each) =>
+    each instanceof Error ? each : (specErrorOf(each) ?? statusErrorOf(each) ?? []),
+  );
 }

@@ -1,3 +1,5 @@
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { API_VERSION, CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { MAX_LABEL_CHARACTERS } from '@runtime-enforcer/api/schema/kubernetes-name';
@@ -15,6 +17,7 @@ import {
   listObjects,
   notFound,
   POLICIES,
+  policyOrOutlineOf,
   storedManagerOf,
 } from './objects.ts';
 import { isClusterPolicyOperand, policyName } from './resource-names.ts';
@@ -106,4 +109,25 @@ export function describePolicy(policy: KubeObject): string {
 
 export function isOnTrial(policy: KubeObject): boolean {
   return uncheckedPolicy(policy).spec?.binding?.trial === true;
+}
+
+/** Lists and parses policies. A policy that can be parsed only in part is included too, marked as `unreadable`. */
+export async function listPolicies(client: ApiClient, namespace: string | undefined, selector?: string) {
+  return (await listObjects(client, POLICIES, namespace, selector)).map(policyOrOutlineOf);
+}
+
+/** Lists the copies of a cluster policy, in one namespace or in all. Undefined if the user may not list them. */
+export async function listCopies(client: ApiClient, name: string, namespace?: string) {
+  return await listPolicies(client, namespace, `${CLUSTER_POLICY_LABEL}=${name}`).catch(ignoreForbidden);
+}
+
+/**
+ * Lists all policies in a policy's namespace, or only that policy if listing is forbidden. Advice needs the others,
+ * because the shell that started a program may be a violation of another policy.
+ */
+export async function listNeighbours(
+  client: ApiClient,
+  policy: WorkloadPolicy,
+): Promise<readonly WorkloadPolicy[]> {
+  return (await listPolicies(client, policy.metadata.namespace).catch(ignoreForbidden)) ?? [policy];
 }

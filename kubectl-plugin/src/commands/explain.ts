@@ -51,7 +51,6 @@ import { containerNames, splitTypeAndName } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findSelectedExclusion, uncheckedReason } from '../model/pod-protection.ts';
 import { findInitFilling, mountOf } from '../model/pod-volumes.ts';
-import { findAgents, findContainerEvents, listPodsByName, listPolicies } from '../model/protection-facts.ts';
 import { formatBranches } from '../output/paragraphs.ts';
 import type { NamespacePods } from '../views/advice/attack-response.ts';
 import { describeFoundRunning, describeGaps } from '../views/violations/undenied-runs.ts';
@@ -65,7 +64,6 @@ import {
 import { describeDebugAccess } from '../views/advice/violation-remedies.ts';
 import { findWorkloadPod, resolveWorkload } from '../model/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
-import { withImageReasons } from '../model/lasting-scope.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
 import type { Advice } from '../advice/adviser.ts';
@@ -74,7 +72,15 @@ import { adviseOnRelease, withoutRecording } from '../views/advice/release-steps
 import { adviseNow } from '../advice/present-advice.ts';
 import { findDeniedReleases } from '../model/release-history.ts';
 import { parseUncheckedStart } from '@runtime-enforcer/api/resources/container-event';
-import { PODS_AND_OBJECTS, readNamespace } from '../model/namespace-reader.ts';
+import { findAgents } from '../cluster/agent-standings.ts';
+import { listPolicies } from '../cluster/policy-lookup.ts';
+import { findContainerEvents } from '../model/container-events.ts';
+import {
+  listPodsByName,
+  PODS_AND_OBJECTS,
+  readNamespace,
+  withImageReasons,
+} from '../model/namespace-reader.ts';
 
 /**
  * Matches the paths of memory files and deleted files, such as `/memfd:x` and `/tmp/x (deleted)`. A violation can have

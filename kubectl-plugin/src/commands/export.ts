@@ -33,9 +33,9 @@ import {
   PROPOSALS,
 } from '../cluster/objects.ts';
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
+import { listPodSpecs, type PodSpecOf } from '../model/namespace-reader.ts';
 import { counted, named } from '../output/named.ts';
 import { preparePromotion, type Promotion } from '../plans/proposals/promotion.ts';
-import { listPodSpecs, type PodSpecOf } from '../model/proposal-pod-specs.ts';
 import { summarizeProposal } from '../review/proposal-summary.ts';
 import { findUnusualPaths } from '../review/unusual-paths.ts';
 import { describeCommit } from '../plans/steps/binding-step.ts';

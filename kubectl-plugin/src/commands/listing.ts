@@ -29,10 +29,9 @@ import {
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { parseOutputFormat, printObjects, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { listPodSpecs } from '../model/proposal-pod-specs.ts';
 import { summarizeProposal } from '../review/proposal-summary.ts';
-import { fetchPodCounts } from '../model/protection-facts.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
+import { fetchPodCounts, listPodSpecs } from '../model/namespace-reader.ts';
 
 interface Listing {
   readonly client: ApiClient;

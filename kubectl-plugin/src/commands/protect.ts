@@ -12,6 +12,7 @@ import {
   type RunCommand,
 } from '../cluster/command-context.ts';
 import { POLICIES, typeName } from '../cluster/objects.ts';
+import { listPolicies } from '../cluster/policy-lookup.ts';
 import { namespaceName, policyName, selectorOf } from '../cluster/resource-names.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
 import { createWriteCommand, PROTECTING } from '../plans/apply-plan.ts';
@@ -29,7 +30,6 @@ import {
 import { parseSetting } from '../rules/setting-text.ts';
 import { planClusterEasing, planClusterRelease } from '../plans/unprotect/cluster-unprotection.ts';
 import { planClusterPause } from '../plans/unprotect/cluster-pause.ts';
-import { listPolicies } from '../model/protection-facts.ts';
 
 export const protectCluster = createWriteCommand(PROTECTING, async (context, _operands, options) => {
   const protection = readProtection(context, options);

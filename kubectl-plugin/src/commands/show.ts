@@ -21,15 +21,16 @@ import { plugin } from '../base/command.ts';
 import { type Prose, prose } from '../base/prose.ts';
 import { escapeLine, type Line } from '../base/line.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
+import { findInstallation } from '../cluster/agent-standings.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { POLICIES, policyOf, statusErrorOf, typeName, withReadStatus } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { counted, shortList } from '../output/named.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
-import { fetchPodCounts, findInstallation, listNeighbours } from '../model/protection-facts.ts';
 import { remedyNotes } from '../views/advice/next-steps.ts';
 import { formatViolations } from '../views/violations/violation-table.ts';
-import { findPolicy } from '../cluster/policy-lookup.ts';
+import { findPolicy, listNeighbours } from '../cluster/policy-lookup.ts';
+import { fetchPodCounts } from '../model/namespace-reader.ts';
 
 const LABEL_WIDTH = 13;
 

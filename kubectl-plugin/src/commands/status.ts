@@ -43,14 +43,10 @@ export const status: RunCommand = async (context, _operands, options) => {
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
   const facts = await readNamespaces(connection.reader, namespace, STATE_FACTS);
   for (const line of listStateWarnings(facts)) terminal.note(line);
-  const judged = facts.all.flatMap((each) => each.statesOf(each.pods ?? []));
+  const judged = facts.statesOf(facts.pods);
   if (options.flag('pods')) {
     const bound = judged.filter(({ isBound }) => isBound);
-    const pods = await markUncheckedContainers(
-      connection.reader,
-      bound,
-      facts.all.flatMap(({ pods: own = [] }) => own),
-    );
+    const pods = await markUncheckedContainers(connection.reader, bound, facts.pods);
     printRows(terminal, format, {
       rows: pods,
       data: pods.map(plainPod),

@@ -14,8 +14,6 @@ import { indentLine, type Line, type Message } from '../base/line.ts';
 import { ATTACK_TITLE, formatBranches, joinEqualParagraphs, NEED_TITLE } from '../output/paragraphs.ts';
 import { counted } from '../output/named.ts';
 import { adviseOnAttack } from '../views/advice/attack-response.ts';
-import { withImageReasons } from '../model/lasting-scope.ts';
-import { listPodsByName } from '../model/protection-facts.ts';
 import {
   adviseOnRecordedShells,
   describeOtherWorkloads,
@@ -37,6 +35,7 @@ import { explainCommand, policyOperand } from '../views/advice/violation-remedie
 import { adviseOnRelease, withoutRecording } from '../views/advice/release-steps.ts';
 import { adviseNow, findShellSuggestions, type ShellSuggestion } from '../advice/present-advice.ts';
 import { fetchClusterPolicies } from '../forecast/listed-readiness.ts';
+import { listPodsByName, withImageReasons } from '../model/namespace-reader.ts';
 import { adviseOnAllNamespaces } from '../views/advice/shared-entries.ts';
 import { findDeniedReleases } from '../model/release-history.ts';
 import { withVolumeStates } from '../model/volume-states.ts';

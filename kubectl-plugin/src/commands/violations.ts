@@ -11,6 +11,7 @@ import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
+import { findAgents } from '../cluster/agent-standings.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { ignoreForbidden, isMissingKind, listObjects, POLICIES, policyStatusOf } from '../cluster/objects.ts';
@@ -19,13 +20,13 @@ import { inNamespace } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
 import { ACTION_NAMES } from '../views/words.ts';
-import { findAgents, parsePolicies } from '../model/protection-facts.ts';
 import { joinShellCommands } from '../views/violations/command-rows.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 import { readViolationFilter, type ViolationFilter } from '../model/violation-filter.ts';
 import { describeNextSteps } from './violation-advice.ts';
 import { violationColumns, type ViolationRow } from '../views/violations/violation-table.ts';
 import { findPolicies, listPolicyCopies } from '../cluster/policy-lookup.ts';
+import { parsePolicy } from '../model/namespace-reader.ts';
 
 interface Wanted {
   /** The selectors that limit `--watch` to the policy that the user named, or to the copies of that cluster policy. */
@@ -99,7 +100,8 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
     empty: isComplete ? describeNone(wanted) : `Not all violations${inNamespace(namespace)} could be read.`,
   });
   if (!wanted.acknowledged) {
-    const policies = [...parsePolicies([...objects, ...(neighbours ?? [])]).values()];
+    const byKey = new Map([...objects, ...(neighbours ?? [])].map((each) => [objectKey(each), each]));
+    const policies = Array.from(byKey.values(), parsePolicy);
     const listing = { policies, rows, others, isOfWorkload: options.text('workload') !== undefined };
     const countLines = isWide ? undefined : createLineCounter(terminal);
     for (const line of await describeNextSteps(connection.reader, listing, countLines))

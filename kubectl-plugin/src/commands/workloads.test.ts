@@ -1,11 +1,11 @@
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { toAgentFacts } from '../cluster/agent-standings.ts';
 import { expect, it } from 'vitest';
 import { toComponents } from '../cluster/components.ts';
 import { PODS, POLICIES, PROPOSALS } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
 import { componentPod } from '../testing/component-pod.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
-import { toAgentFacts } from '../model/protection-facts.ts';
 
 const RULES = { rulesByContainer: { app: { executables: { allowed: ['/app'] } } } };
 const VIOLATION = {

@@ -8,7 +8,6 @@ import {
 } from '@runtime-enforcer/api/platform/container-runtime';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { type Command, grep, kubectl } from '../base/command.ts';
-import { agentStandings } from '../cluster/agent-standings.ts';
 import { isAwaitingKubelet, isReady, isTerminating, nodeOf } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
@@ -17,6 +16,7 @@ import {
   type Cause,
   type ClusterFacts,
   type Finding,
+  findNode,
   itemsOf,
   type Known,
   type Problem,
@@ -128,7 +128,7 @@ function findUnreadyAgents(facts: ClusterFacts, unreachable: readonly string[]):
 
 /** Says why an agent is not ready. */
 export function findCause(agent: Pod, facts: ClusterFacts, isNodeServed: boolean): Cause {
-  const samples = itemsOf(parseMetrics(facts.agentMetrics.get(objectKey(agent))));
+  const samples = samplesOf(agent, facts);
   return (
     missingDriverCause(facts, agent) ??
     whyNotReady(agent, samples, facts) ??
@@ -164,7 +164,7 @@ function describeUnreadyAgent(agent: Pod, facts: ClusterFacts, isNodeServed: boo
     : 'Until an agent is ready, new containers on the node have to wait, or may run unchecked.';
   if (!isFinished(agent))
     return {
-      message: `The agent's pod is not ready (${state}). ${consequence}${nriAdvice(facts.nodes, agent)}`,
+      message: `The agent's pod is not ready (${state}). ${consequence}${nriAdvice(facts, agent)}`,
       repair,
     };
   const message =
@@ -211,7 +211,7 @@ function enforcementFailures(agent: Pod, samples: readonly Sample[], facts: Clus
     causes.push({ message, repair: execIn(agent).with('status') });
   }
   if (valueOf(samples, 'nri_connected') === 0) {
-    const message = `The agent is not connected to the container runtime, so new containers have to wait, or run unchecked until the agent finds them.${nriAdvice(facts.nodes, agent)} To check the node:`;
+    const message = `The agent is not connected to the container runtime, so new containers have to wait, or run unchecked until the agent finds them.${nriAdvice(facts, agent)} To check the node:`;
     const consequence = 'each new container on the node runs unchecked for about a second';
     causes.push(
       oversizedPods(samples, facts, consequence) ?? { message, repair: execIn(agent).with('check') },
@@ -255,8 +255,8 @@ function runtimeOf(node: Node | undefined): ContainerRuntime | undefined {
 /**
  * Returns a sentence on how to enable NRI if the runtime on the agent's node disables it by default, and otherwise "".
  */
-function nriAdvice(nodes: ClusterFacts['nodes'], agent: Pod): string {
-  const runtime = runtimeOf(itemsOf(nodes).find(({ metadata }) => metadata.name === nodeOf(agent)));
+function nriAdvice(facts: ClusterFacts, agent: Pod): string {
+  const runtime = runtimeOf(findNode(nodeOf(agent), facts));
   const setting = runtime && nriSetting(runtime);
   if (runtime === undefined || setting === undefined || hasNriByDefault(runtime) !== false) return '';
   return ` The agent needs NRI, which is off by default in this runtime: ${runtime.name} ${runtime.version ?? ''} needs ${setting.line} in ${setting.section} of its configuration.`;
@@ -365,12 +365,14 @@ function overrideIn(samples: readonly Sample[]): string | undefined {
  * read from the metrics of the agent that serves the node, and is false if there are no such metrics.
  */
 export function showsOverride(facts: ClusterFacts, nodeName: string): boolean {
-  const ofNode = itemsOf(facts.agents).filter((agent) => nodeOf(agent) === nodeName);
-  return [...agentStandings(ofNode, facts.agentMetrics)].some(([agent, standing]) => {
-    if (standing !== 'serving') return false;
-    const samples = parseMetrics(facts.agentMetrics.get(objectKey(agent)));
-    return samples.ok && overrideIn(samples.value) !== undefined;
-  });
+  return standingsOf(facts)
+    .entries()
+    .some(
+      ([agent, standing]) =>
+        standing === 'serving' &&
+        nodeOf(agent) === nodeName &&
+        overrideIn(samplesOf(agent, facts)) !== undefined,
+    );
 }
 
 function certificateProblem(samples: readonly Sample[], nowMs: number): Problem | undefined {
@@ -387,13 +389,13 @@ function certificateProblem(samples: readonly Sample[], nowMs: number): Problem 
  * Returns lines that describe the nodes' container runtimes: their version, their cgroup driver, and whether NRI is on.
  * Nodes with the same description share one line.
  */
-export function runtimeLines({ nodes, agents, agentMetrics }: ClusterFacts): readonly string[] {
+export function runtimeLines(facts: ClusterFacts): readonly string[] {
   const agentOn = new Map<string, Pod>();
-  for (const [agent, standing] of standingsOf({ agents, agentMetrics }))
+  for (const [agent, standing] of standingsOf(facts))
     if (standing === 'serving' || !agentOn.has(nodeOf(agent))) agentOn.set(nodeOf(agent), agent);
-  const runtimes = itemsOf(nodes).map((node) => {
+  const runtimes = itemsOf(facts.nodes).map((node) => {
     const agent = agentOn.get(node.metadata.name);
-    const samples = itemsOf(parseMetrics(agent && agentMetrics.get(objectKey(agent))));
+    const samples = agent ? samplesOf(agent, facts) : [];
     const labels = samples.find(({ name }) => name === 'container_runtime_info')?.labels;
     const runtime = runtimeOf(node);
     const known = (label: string): string => (labels?.get(label) ?? '') || 'not known';
@@ -421,7 +423,12 @@ interface Sample {
 const LINE = /^runtime_enforcer_([\w:]*)(?:\{(.*)\})? (\S+)/;
 const LABEL = /([a-zA-Z_]\w*)="((?:\\.|[^"\\])*)"/g;
 
-export function parseMetrics(metrics: Known<string> | undefined): Known<readonly Sample[]> {
+/** Returns the metrics of an agent. The list is empty if they could not be read. */
+export function samplesOf(agent: Pod, { agentMetrics }: ClusterFacts): readonly Sample[] {
+  return itemsOf(parseMetrics(agentMetrics.get(objectKey(agent))));
+}
+
+function parseMetrics(metrics: Known<string> | undefined): Known<readonly Sample[]> {
   if (metrics?.ok === false) return metrics;
   const samples = (metrics?.value ?? '').split('\n').flatMap((line): readonly Sample[] => {
     const [, name, labelText = '', value = ''] = LINE.exec(line) ?? [];

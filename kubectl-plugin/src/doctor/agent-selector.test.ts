@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { WORKLOADS } from '../cluster/workloads.ts';
-import { healthy, known, node, pod, webhook } from '../testing/doctor-facts.ts';
+import { healthy, known, node, pod, webhook, withObjects } from '../testing/doctor-facts.ts';
 import { checkAgents } from './agent-checks.ts';
 import { separateExcludedNodes } from './excluded-nodes.ts';
 import { toPrintedFinding } from './printed-finding.ts';
@@ -21,7 +21,7 @@ function daemonSet(
   const metadata = { name: 'agent', namespace, labels: { 'app.kubernetes.io/part-of': 'runtime-enforcer' } };
   const resource = WORKLOADS.find(({ kind }) => kind === 'DaemonSet') ?? expect.fail();
   return {
-    workloads: known([
+    ...withObjects([
       { resource, object: { metadata, spec: { template: { spec: { nodeSelector, affinity } } } } },
     ]),
   };

@@ -3,20 +3,19 @@
 import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 import { hasFallback } from '@runtime-enforcer/api/policy/container-coverage';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { kubectl } from '../base/command.ts';
-import { labelsOf, type Pod, type PodTemplate } from '../base/kube-types.ts';
-import { findWorkloadOf } from '../cluster/pod-owners.ts';
-import { templateOf } from '../cluster/workloads.ts';
+import { labelsOf } from '../base/kube-types.ts';
 import { describeMissedContainers } from '../model/missed-containers.ts';
-import { type ClusterFacts, type Finding, itemsOf, targetOf, toSentence } from './facts.ts';
-import { findAutoBound, isActiveAndUnowned } from './template-checks.ts';
-
-interface LabelledWorkload {
-  readonly namespace: string;
-  readonly template?: PodTemplate;
-  readonly pods: Pod[];
-}
+import {
+  type ClusterFacts,
+  type Finding,
+  hasPolicyLabel,
+  itemsOf,
+  listLabelledPods,
+  targetOf,
+  toSentence,
+} from './facts.ts';
+import { findAutoBound, hasLiveTemplate } from './template-checks.ts';
 
 export function checkContainerNames(facts: ClusterFacts): readonly Finding[] {
   const protecting = new Map(
@@ -26,11 +25,21 @@ export function checkContainerNames(facts: ClusterFacts): readonly Finding[] {
   );
   // With `autoBind`, the pods get the policy label although their template lacks it.
   const autoBound = new Map(
-    protecting.values().map((policy) => [findAutoBound(policy)?.subject, policy.metadata.name]),
+    protecting
+      .values()
+      .map((policy) => [findAutoBound(policy, facts.namespaces)?.title, policy.metadata.name]),
+  );
+  const live = new Set(
+    itemsOf(facts.workloads)
+      .filter(hasLiveTemplate)
+      .map(({ workload }) => workload),
   );
   const findings: Finding[] = [];
-  for (const [subject, { namespace, template, pods }] of groupBySubject(facts)) {
-    const ofTemplate = template && (labelsOf(template).get(POLICY_LABEL) ?? autoBound.get(subject));
+  for (const workload of new Set([...live, ...listLabelledPods(facts).map((each) => each.workload)])) {
+    const { title: subject, namespace } = workload;
+    const template = live.has(workload) ? workload.template : undefined;
+    const pods = workload.allPods.filter(hasPolicyLabel);
+    const ofTemplate = template && (workload.policyName ?? autoBound.get(subject));
     for (const name of new Set([ofTemplate, ...pods.map((pod) => labelsOf(pod).get(POLICY_LABEL))])) {
       const policy = protecting.get(`${namespace}/${name ?? ''}`);
       if (policy === undefined) continue;
@@ -52,26 +61,4 @@ export function checkContainerNames(facts: ClusterFacts): readonly Finding[] {
     }
   }
   return findings;
-}
-
-/** Returns the pod template and the labelled pods of each workload, by a subject such as `Deployment shop/web`. */
-function groupBySubject({ workloads, podObjects, owners }: ClusterFacts): Map<string, LabelledWorkload> {
-  const groups = new Map<string, LabelledWorkload>();
-  for (const { resource, object } of itemsOf(workloads)) {
-    // A finished Job starts no more pods, and the Job of a CronJob is reported as that CronJob.
-    if (resource.kind === 'Job' && !isActiveAndUnowned(object)) continue;
-    const { namespace = '', deletionTimestamp } = object.metadata;
-    if (deletionTimestamp !== undefined) continue;
-    const template = templateOf(object, resource);
-    groups.set(`${resource.kind} ${objectKey(object)}`, { namespace, template, pods: [] });
-  }
-  for (const pod of itemsOf(podObjects)) {
-    const { namespace = '' } = pod.metadata;
-    const { kind, name } = findWorkloadOf(pod, owners);
-    const subject = `${kind} ${namespace}/${name}`;
-    const group = groups.get(subject) ?? { namespace, pods: [] };
-    group.pods.push(pod);
-    groups.set(subject, group);
-  }
-  return groups;
 }

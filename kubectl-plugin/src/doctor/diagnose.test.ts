@@ -10,11 +10,12 @@ import {
   findings,
   healthy,
   known,
-  METRICS,
   metrics,
+  METRICS,
   node,
   pod,
   webhook,
+  withObjects,
 } from '../testing/doctor-facts.ts';
 import { runtimeLines } from './agent-checks.ts';
 import type { ClusterFacts, Known } from './facts.ts';
@@ -109,7 +110,7 @@ describe('diagnose', () => {
       resource: WORKLOADS.find(({ kind }) => kind === owner.kind) ?? expect.fail(),
       object: { metadata: owner, spec: { selector: {}, template: { spec: { containers } } } },
     };
-    expect(await findings({ proposals: known([proposal]), workloads: known([workload]) })).toContainEqual(
+    expect(await findings({ proposals: known([proposal]), ...withObjects([workload]) })).toContainEqual(
       expect.objectContaining({
         message: expect.stringContaining(
           'container app keeps data on a persistent volume at /data.',
@@ -330,7 +331,7 @@ describe('diagnose', () => {
     ],
     [
       'without a proposal or workload',
-      { proposals: known([]), workloads: known([]) },
+      { proposals: known([]), ...withObjects([]) },
       'kubectl delete pod web-abc-x2x4l -n shop',
     ],
   ])('suggests a repair for a missing policy %s', async (_, more, repair) => {
@@ -344,7 +345,7 @@ describe('diagnose', () => {
         { metadata: { name: 'absent', namespace: 'other' } },
         { metadata: { name: 'absent', namespace: 'shop' } },
       ]),
-      workloads: known([{ resource: deployments, object: web }]),
+      ...withObjects([{ resource: deployments, object: web }]),
       pods: known([
         {
           namespace: 'shop',
@@ -449,12 +450,12 @@ describe('diagnose', () => {
   const naming = (policy: string) => ({ metadata: { labels: { [POLICY_LABEL]: policy } } });
 
   it('reports a policy as unused only if no template references it', async () => {
-    const workloads = known([
+    const objects = withObjects([
       workload('CronJob', { spec: { jobTemplate: { spec: { template: naming('nightly') } } } }),
       workload('Deployment', { spec: { replicas: 0, template: naming('asleep') } }),
     ]);
     const policies = known(['nightly', 'asleep', 'forgotten'].map(unused));
-    expect(await findings({ policies, workloads })).toMatchObject([
+    expect(await findings({ policies, ...objects })).toMatchObject([
       {
         severity: 'note',
         subject: 'WorkloadPolicy shop/forgotten',
@@ -474,8 +475,8 @@ describe('diagnose', () => {
     ['deploy-web', 'Deployment', naming('other'), undefined],
     ['job-web', 'Job', {}, undefined],
   ])('advises on the unused policy %s beside a %s %j', async (name, kind, template, repair) => {
-    const workloads = known([workload(kind, { spec: { template } })]);
-    const all = await findings({ policies: known([unused(name)]), workloads });
+    const objects = withObjects([workload(kind, { spec: { template } })]);
+    const all = await findings({ policies: known([unused(name)]), ...objects });
     const found = all.filter(({ check }) => check !== 'missing-policies');
     expect(found.map((finding) => finding.repair)).toEqual([repair]);
   });
@@ -485,13 +486,13 @@ describe('diagnose', () => {
     const job = (name: string, more: object = {}) =>
       workload('Job', { metadata: { name, namespace: 'shop', labels }, ...more });
     const ownerReferences = [{ kind: 'CronJob', name: 'web' }];
-    const workloads = known([
+    const objects = withObjects([
       workload('CronJob', { spec: { jobTemplate: { metadata: { labels } } } }),
       job('web-28900000', { metadata: { name: 'web-28900000', namespace: 'shop', labels, ownerReferences } }),
       job('done', { status: { conditions: [{ type: 'Complete', status: 'True' }] } }),
       job('alone'),
     ]);
-    expect((await findings({ workloads })).map(({ subject, repair }) => [subject, repair])).toEqual([
+    expect((await findings(objects)).map(({ subject, repair }) => [subject, repair])).toEqual([
       ['CronJob shop/web', 'kubectl runtime-enforcer bind cronjob/web web -n shop'],
       ['Job shop/alone', 'kubectl get job/alone -n shop -o yaml'],
     ]);
@@ -500,7 +501,7 @@ describe('diagnose', () => {
   it('does not suggest unbinding a Job, whose template is immutable', async () => {
     const enforcement = { state: 'notEnforced', why: 'the policy does not exist' } as const;
     const found = await findings({
-      workloads: known([workload('Job', { spec: { template: naming('absent') } })]),
+      ...withObjects([workload('Job', { spec: { template: naming('absent') } })]),
       pods: known([
         {
           namespace: 'shop',
@@ -531,7 +532,7 @@ describe('diagnose', () => {
       ...more,
     });
     const found = async (...objects: readonly KubeObject[]) =>
-      (await findings({ podObjects: known(objects) })).map(({ severity, subject, message }) =>
+      (await findings(withObjects([], objects))).map(({ severity, subject, message }) =>
         [severity, subject, message].join(' | '),
       );
 
@@ -573,7 +574,7 @@ describe('diagnose', () => {
         };
         const metadata = {
           ...pod.metadata,
-          labels: { 'pod-template-hash': 'abc12' },
+          labels: { ...pod.metadata.labels, 'pod-template-hash': 'abc12' },
           ownerReferences: [owner],
         };
         return { ...pod, metadata };

@@ -14,14 +14,12 @@ import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/clus
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describeEnd } from '../base/duration.ts';
 import { clusterWords } from '../plans/protect/namespace-policy.ts';
-import { isNamespaced, clusterPolicyOf } from '../cluster/objects.ts';
+import { clusterPolicyOf, isNamespaced, isParsed, orError } from '../cluster/objects.ts';
 import { counted } from '../output/named.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { monitorCommand } from '../views/advice/release-steps.ts';
 import { type CheckedContainers, findCovered, listCheckedContainers } from '../model/exception-coverage.ts';
-import { isParsed, orError } from '../model/protection-facts.ts';
-import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
-import { toNamespaces } from '../model/namespace.ts';
+import { type ClusterFacts, type Finding, itemsOf, operandsOf, subjectOf } from './facts.ts';
 
 type Policy = ClusterWorkloadPolicy | WorkloadPolicy;
 
@@ -33,16 +31,14 @@ const INTERMITTENT_KINDS: readonly (string | undefined)[] = ['CronJob', 'Job'];
  * policies. If the user may not read cluster policies, their copies in the namespaces are checked instead.
  */
 export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
-  const { clusterPolicies, policies, boundPods, owners, nowMs } = facts;
+  const { clusterPolicies, policies, boundPods, namespaces, nowMs } = facts;
   const holders: readonly Policy[] = [
     ...itemsOf(clusterPolicies).map(orError(clusterPolicyOf)).filter(isParsed),
     ...itemsOf(policies).filter((each) => !clusterPolicies.ok || managerOf(each) === undefined),
   ];
   const hasExceptions = holders.some(({ spec }) => (spec.exceptions ?? []).length > 0);
   const containers =
-    hasExceptions && boundPods.ok && policies.ok
-      ? listCheckedContainers(toNamespaces({ pods: boundPods.value, policies: policies.value, owners }))
-      : undefined;
+    hasExceptions && boundPods.ok && policies.ok ? listCheckedContainers(namespaces.all) : undefined;
   const findings: Finding[] = [];
   for (const policy of holders) {
     const current = listExceptions(policy, nowMs).filter((each) => !each.hasEnded && each.trial !== true);
@@ -151,19 +147,6 @@ function checkCredentials(policy: Policy): Finding[] {
     message,
     repair: kubectl`edit ${operandsOf(policy)}`,
   }));
-}
-
-function operandsOf(policy: Policy): string[] {
-  return isNamespaced(policy)
-    ? ['workloadpolicy', ...targetOf(policy)]
-    : ['clusterworkloadpolicy', policy.metadata.name];
-}
-
-function subjectOf(policy: Policy): string {
-  const { name } = policy.metadata;
-  return isNamespaced(policy)
-    ? `WorkloadPolicy ${policy.metadata.namespace}/${name}`
-    : `ClusterWorkloadPolicy ${name}`;
 }
 
 function listCommand(namespace: string | undefined): Command {

@@ -1,3 +1,5 @@
+import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type {
   V1CustomResourceDefinition,
   V1MutatingWebhookConfiguration,
@@ -8,15 +10,22 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Command } from '../base/command.ts';
 import { isProse, type Prose } from '../base/prose.ts';
-import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
-import type { WorkloadResource } from '../cluster/workloads.ts';
+import {
+  type Event,
+  labelsOf,
+  type Node,
+  type Pod,
+  type Stored,
+  type Workload as StoredWorkload,
+} from '../base/kube-types.ts';
 import type { LeftoverExceptions } from '../model/deleted-namespaces.ts';
 import type { Restart } from '../model/restart.ts';
 import type { WorkloadRow } from '../model/workload-row.ts';
 import type { ForecastDenial } from '../plans/steps/risks.ts';
 import type { NamedReadiness } from '../forecast/listed-readiness.ts';
+import type { Namespaces } from '../model/namespace-reader.ts';
 import type { PodAndState } from '../model/pod-protection.ts';
-import type { PodOwners } from '../cluster/pod-owners.ts';
+import type { Workload } from '../model/workload.ts';
 
 export type CustomResource = Stored<Partial<V1CustomResourceDefinition>>;
 /**
@@ -69,15 +78,17 @@ export interface ClusterFacts {
   readonly clusterPolicies: Known<readonly KubeObject[]>;
   readonly proposals: Known<readonly KubeObject[]>;
   readonly pods: Known<readonly PodAndState[]>;
-  /** The pods with a policy label. */
-  readonly podObjects: Known<readonly Pod[]>;
-  readonly owners?: PodOwners | undefined;
+  /**
+   * The model of the namespaces. To keep `doctor` fast in a large cluster, it has only the pods to which a policy may
+   * apply, and the pods in namespaces that have a policy with `autoBind`.
+   */
+  readonly namespaces: Namespaces;
   /** The unfinished pods that name a policy in their label, or to which a policy applies without a label. */
   readonly boundPods: Known<readonly Pod[]>;
-  /** The pods without a policy label, in the namespaces that have a policy with `autoBind`. */
-  readonly unlabelledPods: Known<readonly Pod[]>;
+
   /** What would be denied in the next pod of each workload that `autoBind` has missed, such as `Deployment shop/web`. */
   readonly newPodDenials?: Known<ReadonlyMap<string, NewPodDenial>>;
+  /** The built-in workloads except ReplicaSets, sorted by kind. */
   readonly workloads: Known<readonly KnownWorkload[]>;
   /** The ReplicaSets and ControllerRevisions with a policy label. They are read only if a check needs them. */
   readonly labelledRevisions?: readonly KubeObject[];
@@ -99,8 +110,9 @@ export interface Monitoring {
 }
 
 export interface KnownWorkload {
-  readonly resource: WorkloadResource;
-  readonly object: Workload;
+  readonly workload: Workload;
+  /** The whole object, of which the model keeps only what most commands need. */
+  readonly stored: StoredWorkload;
 }
 
 /**
@@ -161,6 +173,40 @@ export function itemsOf<T>(fact: Known<readonly T[]>): readonly T[] {
   return fact.ok ? fact.value : [];
 }
 
+/** Returns the listed workloads that a policy may be meant for. If it names none, these are its namesakes. */
+export function findIntended(
+  { metadata, spec }: WorkloadPolicy,
+  workloads: readonly KnownWorkload[],
+): KnownWorkload[] {
+  const { kind, name = metadata.name } = spec.binding.workload ?? workloadOfProposal(metadata.name) ?? {};
+  return workloads.filter(
+    ({ workload: { namespace, ref } }) =>
+      namespace === metadata.namespace && ref.name === name && ref.kind === (kind ?? ref.kind),
+  );
+}
+
+/** Returns the pods with a policy label, each with its workload. */
+export function listLabelledPods({ namespaces }: ClusterFacts): { pod: Pod; workload: Workload }[] {
+  return namespaces.all.flatMap((namespace) =>
+    (namespace.pods ?? [])
+      .filter(hasPolicyLabel)
+      .map((pod) => ({ pod, workload: namespace.workloadOfPod(pod) })),
+  );
+}
+
+export function hasPolicyLabel(pod: Pod): boolean {
+  return labelsOf(pod).has(POLICY_LABEL);
+}
+
+export function findNode(name: string, { nodes }: Pick<ClusterFacts, 'nodes'>): Node | undefined {
+  return itemsOf(nodes).find(({ metadata }) => metadata.name === name);
+}
+
+/** Returns the statuses of a pod's init containers and of its other containers. */
+export function statusesOf({ status }: Pod) {
+  return [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
+}
+
 /** Returns the value of a command-line flag of the controller, read from the arguments of its pod. */
 export function controllerFlag({ controllers }: ClusterFacts, name: string): string | undefined {
   const prefix = `--${name}=`;
@@ -195,11 +241,23 @@ export function nameNodes(names: readonly string[]): string {
   return `${names.length} nodes (${names.slice(0, SHOWN_NODES).join(', ')}${more})`;
 }
 
-/** Returns `NAME -n NAMESPACE`, which identifies an object in a suggested command. */
-export function targetOf({
-  metadata,
-}: {
+interface Named {
   readonly metadata: Pick<KubeObject['metadata'], 'name' | 'namespace'>;
-}): string[] {
+}
+
+/** Returns `NAME -n NAMESPACE`, which identifies an object in a suggested command. */
+export function targetOf({ metadata }: Named): string[] {
   return [metadata.name, '-n', metadata.namespace ?? ''];
+}
+
+/** Names a policy or a cluster policy as the subject of a finding, such as `WorkloadPolicy shop/web`. */
+export function subjectOf({ metadata: { name, namespace } }: Named): string {
+  return namespace === undefined ? `ClusterWorkloadPolicy ${name}` : `WorkloadPolicy ${namespace}/${name}`;
+}
+
+/** Returns the kubectl arguments that identify a policy or a cluster policy, such as `workloadpolicy web -n shop`. */
+export function operandsOf({ metadata }: Named): string[] {
+  return metadata.namespace === undefined
+    ? ['clusterworkloadpolicy', metadata.name]
+    : ['workloadpolicy', ...targetOf({ metadata })];
 }

@@ -1,4 +1,5 @@
 // Reads everything that `doctor` examines into one snapshot, so that the checks themselves send no request.
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { CSI_NODES } from '@runtime-enforcer/api/platform/csi-driver';
 import {
   API_VERSION,
@@ -32,24 +33,17 @@ import {
   PROPOSALS,
   type TypedResource,
 } from '../cluster/objects.ts';
-import {
-  boundPodSelector,
-  findContainerEvents,
-  parsePolicies,
-  toAgentFacts,
-  withGateRefusals,
-} from '../model/protection-facts.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { reportError } from '../base/error-text.ts';
 import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import type { Event, Pod, Stored } from '../base/kube-types.ts';
-import { podProtections } from '../model/pod-protection.ts';
 import { separateExcludedNodes } from './excluded-nodes.ts';
 import {
   type ClusterFacts,
   type CustomResource,
   itemsOf,
   type Known,
+  type KnownWorkload,
   type Monitoring,
   type Secret,
 } from './facts.ts';
@@ -63,6 +57,10 @@ import { metricsOf } from '../cluster/agent-metrics.ts';
 import { readPodOwners } from '../cluster/pod-owners.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../base/cluster-clock.ts';
+import { toAgentFacts } from '../cluster/agent-standings.ts';
+import { findContainerEvents, withGateRefusals } from '../model/container-events.ts';
+import { boundPodSelector, type Namespaces, parsePolicy, toNamespaces } from '../model/namespace-reader.ts';
+import { toWorkloadObject } from '../model/workload-object.ts';
 
 const CRDS: TypedResource<CustomResource> = {
   group: 'apiextensions.k8s.io',
@@ -110,30 +108,38 @@ export async function gatherFacts({ client, reader }: Connection): Promise<Clust
     list(NAMESPACES, PRIVILEGED_LABEL),
     known(tryWebhook(client, itemsOf(controllers))),
   ]);
-  const policies = parsePolicies(itemsOf(policyObjects));
+  const policies = itemsOf(policyObjects).map(parsePolicy);
   const unreadablePolicies = new Map<string, string>();
-  for (const [key, { unreadable }] of policies) if (unreadable) unreadablePolicies.set(key, unreadable.cause);
-  const podObjects = await list(PODS, boundPodSelector(policies.values()));
+  for (const { metadata, unreadable } of policies)
+    if (unreadable) unreadablePolicies.set(toPolicyKey(metadata), unreadable.cause);
+  const selector = boundPodSelector(policies);
+  const podObjects = await list(PODS, selector);
   const agentMetrics = await metricsOf(reader, itemsOf(agents));
   const reportedPods = await known(listReportedPods(reader, itemsOf(agents), agentMetrics));
+  // An outage has findings of its own, so it is kept out of the states of the pods.
   const { agentNodes, productNamespaces } = toAgentFacts(
     components.ok ? components.value : undefined,
     agentMetrics,
   );
-  const unlabelledPods = await known(listUnlabelledPods(reader, [...policies.values()]));
-  const podOwners = await known(readPodOwners(reader, [...itemsOf(podObjects), ...itemsOf(unlabelledPods)]));
-  const owners = podOwners.ok ? podOwners.value : undefined;
-  const containerEvents = await withGateRefusals(reader, undefined, {
-    pods: itemsOf(podObjects),
-    agentNodes,
-    containerEvents: agentEvents,
+  const unlabelled = selector === undefined ? [] : itemsOf(await known(listUnlabelledPods(reader, policies)));
+  const pods = [...itemsOf(podObjects), ...unlabelled];
+  const owners = await known(readPodOwners(reader, pods));
+  const namespaces = toNamespaces({
+    objects: itemsOf(workloads).map(({ object }) => object),
+    pods,
+    owners: owners.ok ? owners.value : undefined,
+    policies: itemsOf(policyObjects),
+    agents: { agentNodes, productNamespaces },
+    containerEvents: await withGateRefusals(reader, undefined, agentEvents, {
+      pods: itemsOf(podObjects),
+      agents: { agentNodes },
+    }),
   });
-  const judged = mapKnown(podObjects, (pods) =>
-    podProtections({ pods, owners, policies, agentNodes, productNamespaces, containerEvents }),
-  );
+  const listed = mapKnown(workloads, (all) => toKnownWorkloads(all, namespaces));
+  const judged = mapKnown(podObjects, (all) => namespaces.statesOf(all).filter(({ isBound }) => isBound));
   const bound = new Set(
     itemsOf(judged)
-      .filter(({ isBound, enforcement }) => isBound && enforcement.state !== 'finished')
+      .filter(({ enforcement }) => enforcement.state !== 'finished')
       .map(({ namespace, podName }) => `${namespace}/${podName}`),
   );
   return separateExcludedNodes({
@@ -156,27 +162,19 @@ export async function gatherFacts({ client, reader }: Connection): Promise<Clust
     reportedPods: reportedPods.ok ? reportedPods.value : undefined,
     monitoring: await known(readMonitoring(reader, itemsOf(crds))),
     secrets,
-    policies: mapKnown(policyObjects, () => [...policies.values()].filter(isReadable)),
+    policies: mapKnown(policyObjects, () => policies.filter(isReadable)),
     unreadablePolicies,
     policyObjects,
     clusterPolicies,
     proposals,
     pods: judged,
-    owners,
-    boundPods: mapKnown(podObjects, (pods) => pods.filter((pod) => bound.has(objectKey(pod)))),
-    podObjects: mapKnown(podObjects, (pods) =>
-      pods.filter(({ metadata }) => metadata.labels?.[POLICY_LABEL] !== undefined),
-    ),
-    unlabelledPods,
-    newPodDenials: await known(
-      fetchNewPodDenials(reader, [...policies.values()], itemsOf(unlabelledPods), owners),
-    ),
-    workloads,
-    labelledRevisions: itemsOf(
-      await known(listLabelledRevisions(reader, [...policies.values()], itemsOf(workloads))),
-    ),
+    namespaces,
+    boundPods: mapKnown(podObjects, (all) => all.filter((pod) => bound.has(objectKey(pod)))),
+    newPodDenials: await known(fetchNewPodDenials(reader, policies, namespaces)),
+    workloads: listed,
+    labelledRevisions: itemsOf(await known(listLabelledRevisions(reader, policies, itemsOf(listed)))),
     leftoverWaiting: await known(fetchLeftoverExceptions(reader, itemsOf(clusterPolicies))),
-    waiting: await known(fetchStillMonitored(reader, [...policies.values()])),
+    waiting: await known(fetchStillMonitored(reader, policies)),
   });
 }
 
@@ -190,10 +188,24 @@ async function listUnlabelledPods(client: ApiClient, policies: readonly Workload
 async function listWorkloads(client: ApiClient) {
   const lists = await Promise.all(
     WORKLOADS.filter(({ kind }) => kind !== 'ReplicaSet').map(async (resource) =>
-      (await listObjects(client, resource, undefined)).map((object) => ({ resource, object })),
+      (await listObjects(client, resource, undefined)).map((stored) => ({
+        stored,
+        object: toWorkloadObject(stored, resource),
+      })),
     ),
   );
   return lists.flat();
+}
+
+/** Pairs each listed object with its workload in the model. */
+export function toKnownWorkloads(
+  listed: Awaited<ReturnType<typeof listWorkloads>>,
+  { of }: Namespaces,
+): KnownWorkload[] {
+  return listed.map(({ stored, object }) => ({
+    stored,
+    workload: of(stored.metadata.namespace ?? '').workload(object),
+  }));
 }
 
 async function readMonitoring(client: ApiClient, crds: readonly CustomResource[]): Promise<Monitoring> {

@@ -1,7 +1,7 @@
 import { kubectl, npm } from '../base/command.ts';
 import type { Pod } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
-import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
+import { type ClusterFacts, type Finding, itemsOf, statusesOf } from './facts.ts';
 import { withChartRepair } from './chart-repair.ts';
 import { groupsOf } from '../base/groups.ts';
 
@@ -24,8 +24,7 @@ interface PullFailure {
 
 /** Returns the images of a pod that the kubelet cannot pull, each once. The agent and the gate share an image. */
 export function findPullFailures(pod: Pod): PullFailure[] {
-  const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
-  const failures = [...initContainerStatuses, ...containerStatuses].flatMap(({ image, state }) => {
+  const failures = statusesOf(pod).flatMap(({ image, state }) => {
     const { reason = '', message = reason } = state?.waiting ?? {};
     return PULL_FAILURES.has(reason) ? [{ pod, image, message }] : [];
   });

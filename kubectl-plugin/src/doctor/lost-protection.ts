@@ -6,18 +6,18 @@
 
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
-import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import { builtInType } from '@runtime-enforcer/api/resources/workload-type';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
-import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import { findTool } from '../cluster/git-managers.ts';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { listObjects } from '../cluster/objects.ts';
-import { CONTROLLER_REVISIONS, templatePolicy } from '../cluster/workloads.ts';
+import { CONTROLLER_REVISIONS } from '../cluster/workloads.ts';
 import { findBindingStep } from '../plans/steps/binding-step.ts';
-import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
+import { type ClusterFacts, type Finding, findIntended, itemsOf, type KnownWorkload } from './facts.ts';
 import { createdMsOf } from '../base/kube-types.ts';
+import { isTerminating } from '../cluster/components.ts';
+import { workloadOperand } from '../rules/policy-exceptions.ts';
 
 /**
  * Lists the ReplicaSets and ControllerRevisions with a policy label, which show the earlier pod templates of workloads.
@@ -42,20 +42,21 @@ export async function listLabelledRevisions(
  * There is no warning if the workload's label now names another policy that is in protect mode.
  */
 export function findLostProtection(policy: WorkloadPolicy, facts: ClusterFacts): Finding | undefined {
-  const workload = findUnboundWorkload(policy, itemsOf(facts.workloads));
-  if (workload === undefined) return undefined;
+  const found = findUnboundWorkload(policy, itemsOf(facts.workloads));
+  if (found === undefined) return undefined;
   const { name, namespace } = policy.metadata;
-  const { resource, object } = workload;
-  const otherName = templatePolicy(object, resource);
+  const { ref, policyName, object } = found.workload;
   const other = itemsOf(facts.policies).find(
-    ({ metadata }) => metadata.namespace === namespace && metadata.name === otherName,
+    ({ metadata }) => metadata.namespace === namespace && metadata.name === policyName,
   );
   if (other?.spec.mode === 'protect') return undefined;
-  if (createdMsOf(object) <= createdMsOf(policy) && !hasBeenUsed(policy, facts)) return undefined;
+  if (createdMsOf(found.stored) <= createdMsOf(policy) && !hasBeenUsed(policy, facts)) return undefined;
 
-  const operand = `${resource.singular}/${object.metadata.name}`;
-  const { command, inGit } = findBindingStep({ operand, tool: findTool(object) }, policy.metadata);
-  const problem = `The policy is in protect mode, but it denies nothing in ${resource.kind} ${object.metadata.name}, because the pod template does not have the label ${POLICY_LABEL}=${name}.`;
+  const { command, inGit } = findBindingStep(
+    { operand: workloadOperand(ref), tool: object?.tool },
+    policy.metadata,
+  );
+  const problem = `The policy is in protect mode, but it denies nothing in ${ref.kind} ${ref.name}, because the pod template does not have the label ${POLICY_LABEL}=${name}.`;
   const remedy =
     inGit === undefined
       ? 'Otherwise bind the workload to the policy:'
@@ -83,13 +84,8 @@ function findUnboundWorkload(
   // `namespaceDefault` applies even if the pod template has no policy label.
   if (spec.mode !== 'protect' || spec.binding.autoBind || isImplicit(policy)) return undefined;
   if (metadata.deletionTimestamp !== undefined) return undefined;
-  const target = spec.binding.workload ?? workloadOfProposal(metadata.name);
-  const key = `${metadata.namespace}/${target?.name ?? metadata.name}`;
-  const candidates = workloads.filter(
-    ({ resource, object }) => objectKey(object) === key && resource.kind === (target?.kind ?? resource.kind),
-  );
-  if (candidates.some(({ resource, object }) => templatePolicy(object, resource) === metadata.name))
-    return undefined;
+  const candidates = findIntended(policy, workloads);
+  if (candidates.some(({ workload }) => workload.policyName === metadata.name)) return undefined;
   return candidates.find(startsPods);
 }
 
@@ -97,9 +93,9 @@ function findUnboundWorkload(
  * Returns whether a workload will create further pods, so that a missing policy label is worth reporting. The answer
  * for a Job is always false, because a Job ends by itself and no label can be added to its pod template.
  */
-function startsPods({ resource, object }: KnownWorkload): boolean {
-  if (resource.kind === 'Job' || object.metadata.deletionTimestamp !== undefined) return false;
-  return object.spec?.replicas !== 0 && object.spec?.suspend !== true;
+function startsPods({ workload, stored }: KnownWorkload): boolean {
+  if (workload.ref.kind === 'Job' || isTerminating(stored)) return false;
+  return stored.spec?.replicas !== 0 && stored.spec?.suspend !== true;
 }
 
 /**
@@ -113,8 +109,8 @@ function hasBeenUsed(policy: WorkloadPolicy, facts: ClusterFacts): boolean {
     ({ metadata }) => metadata.labels?.[POLICY_LABEL] === name,
   );
   const jobs = itemsOf(facts.workloads)
-    .filter(({ resource, object }) => resource.kind === 'Job' && templatePolicy(object, resource) === name)
-    .map(({ object }) => object);
+    .filter(({ workload }) => workload.ref.kind === 'Job' && workload.policyName === name)
+    .map(({ stored }) => stored);
   return [...revisions, ...jobs].some(
     (object) => object.metadata.namespace === namespace && createdMsOf(object) >= createdMsOf(policy),
   );

@@ -3,7 +3,7 @@
 import { kubectl } from '../base/command.ts';
 import { activeCondition, type Node, type Pod } from '../base/kube-types.ts';
 import { componentSelector, isAwaitingKubelet } from '../cluster/components.ts';
-import { aboutNode, type ClusterFacts, type Finding, itemsOf } from './facts.ts';
+import { aboutNode, type ClusterFacts, type Finding, findNode, itemsOf } from './facts.ts';
 import { isLeaving, servedNodes } from './progress.ts';
 import { intendedNodeOf, isUnreachable } from './stalled-pods.ts';
 
@@ -24,10 +24,10 @@ function isCritical({ spec }: Pod): boolean {
 }
 
 /** Returns whether the kubelet has evicted or rejected an agent pod because of its node's shortage, or is about to. */
-export function isRejectedForPressure(agent: Pod, { nodes }: ClusterFacts): boolean {
+export function isRejectedForPressure(agent: Pod, facts: ClusterFacts): boolean {
   const isRejected = agent.status?.reason === 'Evicted' || (isAwaitingKubelet(agent) && !isCritical(agent));
   if (!isRejected) return false;
-  const node = itemsOf(nodes).find(({ metadata }) => metadata.name === intendedNodeOf(agent));
+  const node = findNode(intendedNodeOf(agent), facts);
   return node !== undefined && findPressure(node) !== undefined;
 }
 

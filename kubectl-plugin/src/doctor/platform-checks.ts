@@ -1,6 +1,6 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { findMissingDriver } from '@runtime-enforcer/api/platform/csi-driver';
-import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { kubectl } from '../base/command.ts';
 import { portOf } from '../cluster/agent-metrics.ts';
 import { isReady, isTerminating, namespacesOf, nodeOf } from '../cluster/components.ts';
@@ -9,6 +9,7 @@ import {
   type Cause,
   type ClusterFacts,
   type Finding,
+  findNode,
   itemsOf,
   nameNodes,
   targetOf,
@@ -120,9 +121,8 @@ function describeRefusal(reason: string, daemonSet: Workload, facts: ClusterFact
 
 /** Returns a message and a repair if an agent pod cannot start because its node lacks cert-manager's CSI driver. */
 export function missingDriverCause(facts: ClusterFacts, pod: Pod): Cause | undefined {
-  const isOfNode = ({ metadata }: KubeObject): boolean => metadata.name === nodeOf(pod);
-  const node = itemsOf(facts.nodes).find(isOfNode);
-  const csiNode = itemsOf(facts.csiNodes).find(isOfNode);
+  const node = findNode(nodeOf(pod), facts);
+  const csiNode = itemsOf(facts.csiNodes).find(({ metadata }) => metadata.name === nodeOf(pod));
   const missing = node && csiNode && findMissingDriver({ pod, node, csiNode });
   if (missing === undefined) return undefined;
   const { isTainted } = missing;
@@ -148,6 +148,8 @@ export function agentDaemonSets(facts: ClusterFacts): readonly Workload[] {
 
 function daemonSets({ workloads }: ClusterFacts, label: string, value: string): readonly Workload[] {
   return itemsOf(workloads)
-    .filter(({ resource, object }) => resource.kind === 'DaemonSet' && labelsOf(object).get(label) === value)
-    .map(({ object }) => object);
+    .filter(
+      ({ workload, stored }) => workload.ref.kind === 'DaemonSet' && labelsOf(stored).get(label) === value,
+    )
+    .map(({ stored }) => stored);
 }

@@ -1,13 +1,19 @@
+import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { type Command, kubectl, plugin } from '../base/command.ts';
 import { AGENT_PLUGIN, pluginRequirement, REQUIRED_PLUGINS_ANNOTATION } from './required-plugins.ts';
 import { groupsOf } from '../base/groups.ts';
 import { isFinished, type Pod, textsOf } from '../base/kube-types.ts';
-import { findTool } from '../cluster/git-managers.ts';
-import { findWorkloadOf } from '../cluster/pod-owners.ts';
-import { templatePolicy } from '../cluster/workloads.ts';
 import { toExportCommand } from '../plans/steps/binding-step.ts';
 import type { PodAndState } from '../model/pod-protection.ts';
-import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
+import { workloadOperand } from '../rules/policy-exceptions.ts';
+import {
+  type ClusterFacts,
+  type Finding,
+  itemsOf,
+  listLabelledPods,
+  type Problem,
+  targetOf,
+} from './facts.ts';
 
 /**
  * `doctor` reports each workload separately if at most this many have the same problem. Otherwise it reports them
@@ -49,10 +55,8 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
   });
 }
 
-type PodName = Pick<PodAndState, 'namespace' | 'podName' | 'workloadKind' | 'workloadName'>;
-
 /** Names the pods that a problem concerns, as in `Pod shop/web-1` or `3 pods of Deployment shop/web`. */
-function podsSubject(pod: PodName, count: number): string {
+function podsSubject(pod: PodAndState, count: number): string {
   const { namespace, podName, workloadKind, workloadName } = pod;
   return count === 1
     ? `Pod ${namespace}/${podName}`
@@ -64,26 +68,19 @@ function podsSubject(pod: PodName, count: number): string {
  * of that policy, the command promotes the proposal, or exports it if a tool such as Argo CD manages the workload.
  * Otherwise the command removes the label from the workload, or deletes the pod or its Job.
  */
-function repairWithoutPolicy(pod: PodAndState, { proposals, workloads }: ClusterFacts): Command {
+function repairWithoutPolicy(pod: PodAndState, { proposals, namespaces }: ClusterFacts): Command {
   const { namespace, podName, policyName, workloadKind, workloadName } = pod;
   const isProposed = itemsOf(proposals).some(
     ({ metadata }) => metadata.namespace === namespace && metadata.name === policyName,
   );
-  const owner = itemsOf(workloads).find(
-    ({ resource, object }) =>
-      resource.kind === workloadKind &&
-      object.metadata.name === workloadName &&
-      object.metadata.namespace === namespace,
-  );
-  if (isProposed && owner !== undefined && findTool(owner.object) !== undefined)
-    return toExportCommand(policyName, namespace);
+  const owner = namespaces.of(namespace).workload({ kind: workloadKind, name: workloadName });
+  if (isProposed && owner.object?.tool !== undefined) return toExportCommand(policyName, namespace);
   if (isProposed) return plugin`promote ${policyName} -n ${namespace}`;
-  if (owner === undefined || templatePolicy(owner.object, owner.resource) === undefined)
-    return kubectl`delete pod ${podName} -n ${namespace}`;
+  if (owner.policyName === undefined) return kubectl`delete pod ${podName} -n ${namespace}`;
   // A Job cannot be unbound, because its pod template cannot be changed, so it must be deleted.
-  return owner.resource.kind === 'Job'
+  return workloadKind === 'Job'
     ? kubectl`delete job ${workloadName} -n ${namespace}`
-    : plugin`unbind ${owner.resource.singular}/${workloadName} -n ${namespace}`;
+    : plugin`unbind ${workloadOperand(owner.ref)} -n ${namespace}`;
 }
 
 /**
@@ -91,20 +88,19 @@ function repairWithoutPolicy(pod: PodAndState, { proposals, workloads }: Cluster
  * pod if the annotation is invalid, or if it requires the agent for only some of the pod's containers. Only pods with a
  * policy label are checked.
  */
-export function checkRequiredPlugins({ podObjects, owners }: ClusterFacts): readonly Finding[] {
-  const problems = itemsOf(podObjects).flatMap((pod) => {
-    const { name: podName, namespace = '' } = pod.metadata;
-    const { kind: workloadKind, name: workloadName } = findWorkloadOf(pod, owners);
-    const place = { namespace, podName, workloadKind, workloadName };
-    return problemsOf(pod).map((problem) => ({ place, problem }));
-  });
-  const alike = groupsOf(problems, ({ place: { namespace, workloadKind, workloadName }, problem }) =>
-    JSON.stringify([namespace, workloadKind, workloadName, problem.message]),
+export function checkRequiredPlugins(facts: ClusterFacts): readonly Finding[] {
+  const problems = listLabelledPods(facts).flatMap((each) =>
+    problemsOf(each.pod).map((problem) => ({ ...each, problem })),
+  );
+  const alike = groupsOf(problems, ({ workload, problem }) =>
+    JSON.stringify([workload.title, problem.message]),
   );
   return alike.map((group): Finding => {
-    const [{ place, problem }] = group;
-    const repair = kubectl`get pod ${place.podName} -n ${place.namespace} -o jsonpath='{.metadata.annotations}'`;
-    return { check: 'required-plugins', ...problem, subject: podsSubject(place, group.length), repair };
+    const [{ pod, workload, problem }] = group;
+    const subject =
+      group.length === 1 ? `Pod ${objectKey(pod)}` : `${group.length} pods of ${workload.title}`;
+    const repair = kubectl`get pod ${targetOf(pod)} -o jsonpath='{.metadata.annotations}'`;
+    return { check: 'required-plugins', ...problem, subject, repair };
   });
 }
 

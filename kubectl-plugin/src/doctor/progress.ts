@@ -1,10 +1,9 @@
 // This file distinguishes changes that are still in progress from faults, so that `doctor` does not report a rollout or
 // a new node that is progressing normally.
-import type { AgentStanding } from '../cluster/agent-standing.ts';
-import { agentStandings, nodesWithServingAgent } from '../cluster/agent-standings.ts';
+import { type AgentStanding, agentStandings, nodesWithServingAgent } from '../cluster/agent-standings.ts';
 import { isReady, isTerminating, nodeOf } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
-import { type ClusterFacts, controllerFlag, itemsOf } from './facts.ts';
+import { type ClusterFacts, controllerFlag, findNode, itemsOf, statusesOf } from './facts.ts';
 
 /** The time that a change of a policy may take to reach the nodes. */
 export const CHANGE_GRACE_MS = 2 * 60_000;
@@ -34,7 +33,7 @@ export function isRecent(time: unknown, graceMs: number, { nowMs }: Pick<Cluster
 
 /** Returns whether a node is being removed, or no longer exists. */
 export function isLeaving(name: string, { nodes }: ClusterFacts): boolean {
-  const node = findNode(name, nodes);
+  const node = findNode(name, { nodes });
   if (node === undefined) return nodes.ok && nodes.value.length > 0 && name !== '';
   const { taints = [] } = node.spec ?? {};
   return node.metadata.deletionTimestamp !== undefined || taints.some(({ key }) => LEAVING_TAINT.test(key));
@@ -46,7 +45,7 @@ export function isLeaving(name: string, { nodes }: ClusterFacts): boolean {
  * STARTUP_TAINT} matches.
  */
 export function isJoining(name: string, facts: ClusterFacts): boolean {
-  const node = findNode(name, facts.nodes);
+  const node = findNode(name, facts);
   const own = controllerFlag(facts, 'startup-taint');
   return (
     node !== undefined &&
@@ -64,19 +63,13 @@ export function isInRollout(agent: Pod, facts: ClusterFacts): boolean {
   const { metadata, status } = agent;
   if (isRecent(metadata.deletionTimestamp, START_GRACE_MS, facts)) return true;
   if (isFinished(agent)) return false;
-  const {
-    containerStatuses = [],
-    initContainerStatuses = [],
-    conditions = [],
-    startTime,
-    phase,
-  } = status ?? {};
+  const { conditions = [], startTime, phase } = status ?? {};
   const unreadySince = conditions.find(({ type }) => type === 'Ready')?.lastTransitionTime;
   const readyForMs = Date.parse(String(unreadySince)) - Date.parse(String(startTime));
   return (
     isRecent(metadata.creationTimestamp, START_GRACE_MS, facts) &&
     (phase === 'Pending' || readyForMs <= SAME_MOMENT_MS) &&
-    [...initContainerStatuses, ...containerStatuses].every(({ restartCount }) => restartCount === 0)
+    statusesOf(agent).every(({ restartCount }) => restartCount === 0)
   );
 }
 
@@ -107,8 +100,4 @@ export function hasWorkingAgent(facts: ClusterFacts): boolean {
 /** Returns the names of the nodes that an agent serves, or undefined if the agents could not be listed. */
 export function servedNodes({ agents, agentMetrics }: ClusterFacts): ReadonlySet<string> | undefined {
   return agents.ok ? nodesWithServingAgent(agents.value, agentMetrics) : undefined;
-}
-
-function findNode(name: string, nodes: ClusterFacts['nodes']): Node | undefined {
-  return itemsOf(nodes).find(({ metadata }) => metadata.name === name);
 }

@@ -6,7 +6,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { prose } from '../base/prose.ts';
 import { plugin } from '../base/command.ts';
-import { clusterPolicyOf, listObjects } from '../cluster/objects.ts';
+import { clusterPolicyOf, isParsed, listObjects, orError } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { CAUSE_NAMES } from '../forecast/readiness-report.ts';
 import { findLeftoverExceptions, type LeftoverExceptions } from '../model/deleted-namespaces.ts';
@@ -16,7 +16,6 @@ import {
   listReadiness,
   type NamedReadiness,
 } from '../forecast/listed-readiness.ts';
-import { isParsed, orError } from '../model/protection-facts.ts';
 import { type ClusterFacts, describeUnreadable, type Finding, itemsOf } from './facts.ts';
 import { EVERYTHING, readNamespaces } from '../model/namespace-reader.ts';
 

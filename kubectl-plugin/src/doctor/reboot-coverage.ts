@@ -2,12 +2,11 @@
 // runtime starts the gate from a file on the host.
 
 import type { RebootCoverage } from '@runtime-enforcer/api/status/nodes/reboot-coverage';
-import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { kubectl, plugin } from '../base/command.ts';
 import type { Pod } from '../base/kube-types.ts';
 import { nodeOf } from '../cluster/components.ts';
-import { parseMetrics } from './agent-checks.ts';
-import { type ClusterFacts, type Finding, itemsOf, nameNodes, targetOf } from './facts.ts';
+import { samplesOf } from './agent-checks.ts';
+import { type ClusterFacts, type Finding, nameNodes, targetOf } from './facts.ts';
 import { findStuckNodes } from './handover.ts';
 import { standingsOf } from './progress.ts';
 
@@ -31,7 +30,7 @@ export function findRebootCoverage(facts: ClusterFacts): ReadonlyMap<RebootCover
   const stuck = findStuckNodes(facts);
   for (const [agent, standing] of standingsOf(facts)) {
     if (standing !== 'serving' || stuck.has(nodeOf(agent))) continue;
-    const samples = itemsOf(parseMetrics(facts.agentMetrics.get(objectKey(agent))));
+    const samples = samplesOf(agent, facts);
     const coverage = samples.find(({ name }) => name === 'gate_reboot_info')?.labels.get('coverage');
     if (!isCoverage(coverage)) continue;
     agents.getOrInsert(coverage, []).push(agent);

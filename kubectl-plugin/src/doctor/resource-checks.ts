@@ -8,10 +8,8 @@ import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
-import { templateOf, templatePolicy } from '../cluster/workloads.ts';
 import { activeCondition, labelsOf } from '../base/kube-types.ts';
 import { toHandoverCommand } from '../cluster/applied-fields.ts';
-import { findTool } from '../cluster/git-managers.ts';
 import { describeHeldFields, findHeldFields } from '../cluster/second-owners.ts';
 import { findBindingStep } from '../plans/steps/binding-step.ts';
 import { describeCoverage } from '../views/proposals/proposal-findings.ts';
@@ -19,17 +17,21 @@ import {
   type Cause,
   type ClusterFacts,
   type Finding,
+  findIntended,
   itemsOf,
   type KnownWorkload,
+  subjectOf,
   targetOf,
   toSentence,
 } from './facts.ts';
 import { checkContainerNames } from './container-names.ts';
 import { findLostProtection } from './lost-protection.ts';
 import type { PodAndState } from '../model/pod-protection.ts';
+import type { Workload } from '../model/workload.ts';
+import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
 import { checkPods, checkRequiredPlugins } from './pod-checks.ts';
-import { checkAutoBinding, checkTemplatePolicies, isActiveAndUnowned } from './template-checks.ts';
+import { checkAutoBinding, checkTemplatePolicies, isSpentJob } from './template-checks.ts';
 import { checkExceptions } from './exception-checks.ts';
 import { checkStillMonitored } from './readiness-check.ts';
 
@@ -70,24 +72,21 @@ function checkReadable({ unreadablePolicies }: ClusterFacts): readonly Finding[]
  * the only position where it has an effect.
  */
 function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
-  return itemsOf(workloads).flatMap(({ resource, object }): readonly Finding[] => {
-    const [label] = [object, object.spec?.jobTemplate ?? {}].flatMap(
+  return itemsOf(workloads).flatMap((known): readonly Finding[] => {
+    const { workload, stored } = known;
+    const [label] = [stored, stored.spec?.jobTemplate ?? {}].flatMap(
       (each) => labelsOf(each).get(POLICY_LABEL) ?? [],
     );
-    if (label === undefined || templatePolicy(object, resource) !== undefined) return [];
-    const isJob = resource.kind === 'Job';
-    if (isJob && !isActiveAndUnowned(object)) return [];
-    const { namespace = '', name } = object.metadata;
+    if (label === undefined || workload.policyName !== undefined || isSpentJob(known)) return [];
     const message = `The label ${POLICY_LABEL} is on the workload itself, where it has no effect. Set the label on the pod template.`;
-    const workload = `${resource.singular}/${name}`;
-    const subject = `${resource.kind} ${objectKey(object)}`;
-    const cause = isJob
-      ? {
-          message: `${message} The template of a Job cannot be changed, so recreate the Job.`,
-          repair: kubectl`get ${workload} -n ${namespace} -o yaml`,
-        }
-      : adviseOnBinding(message, { resource, object }, label);
-    return [{ check: 'misplaced-labels', severity: 'error', subject, ...cause }];
+    const cause =
+      workload.ref.kind === 'Job'
+        ? {
+            message: `${message} The template of a Job cannot be changed, so recreate the Job.`,
+            repair: kubectl`get ${workloadOperand(workload.ref)} -n ${workload.namespace} -o yaml`,
+          }
+        : adviseOnBinding(message, workload, label);
+    return [{ check: 'misplaced-labels', severity: 'error', subject: workload.title, ...cause }];
   });
 }
 
@@ -96,11 +95,9 @@ function checkSecondOwners({ policyObjects, clusterPolicies }: ClusterFacts): re
   return [...itemsOf(policyObjects), ...itemsOf(clusterPolicies)].flatMap((policy): readonly Finding[] => {
     const held = findHeldFields(policy);
     if (held === undefined) return [];
-    const { name, namespace } = policy.metadata;
-    const subject =
-      namespace === undefined ? `ClusterWorkloadPolicy ${name}` : `WorkloadPolicy ${namespace}/${name}`;
+
     const cause = { message: describeHeldFields(held), repair: toHandoverCommand(policy) };
-    return [{ check: 'second-owners', severity: 'warning', subject, ...cause }];
+    return [{ check: 'second-owners', severity: 'warning', subject: subjectOf(policy), ...cause }];
   });
 }
 
@@ -126,12 +123,7 @@ function checkPolicies(facts: ClusterFacts): readonly Finding[] {
     const bindsItself = spec.binding.autoBind || isImplicit(policy);
     if (used?.has(key) === false && !bindsItself) {
       const advice = adviseOnUnused(policy, itemsOf(workloads));
-      findings.push({
-        check: 'unused-policies',
-        severity: 'note',
-        subject: `WorkloadPolicy ${key}`,
-        ...advice,
-      });
+      findings.push({ check: 'unused-policies', severity: 'note', subject: subjectOf(policy), ...advice });
     }
     return findings;
   });
@@ -142,39 +134,30 @@ function checkPolicies(facts: ClusterFacts): readonly Finding[] {
  * advice is to bind the workload, or to recreate it if it is a Job. Deleting the policy is suggested only if that
  * workload is not found in `workloads`.
  */
-function adviseOnUnused(
-  { metadata: { namespace, name }, spec }: WorkloadPolicy,
-  workloads: readonly KnownWorkload[],
-): Cause {
+function adviseOnUnused(policy: WorkloadPolicy, workloads: readonly KnownWorkload[]): Cause {
+  const { name, namespace } = policy.metadata;
   const message = 'No pod or workload uses the policy.';
-  const target = spec.binding.workload ?? workloadOfProposal(name);
+  const target = policy.spec.binding.workload ?? workloadOfProposal(name);
   // `workloads` has no custom resources and no ReplicaSets, so it does not show whether such a workload still exists.
   // Therefore only name the workload, and suggest neither binding it nor deleting the policy.
   if (target !== undefined && (target.kind.includes('.') || target.kind === 'ReplicaSet'))
     return { message: `${message} The policy was written for ${target.kind} ${target.name}.` };
-  const found = workloads.find(
-    ({ resource, object: { metadata } }) =>
-      metadata.namespace === namespace &&
-      metadata.name === (target?.name ?? name) &&
-      resource.kind === (target?.kind ?? resource.kind),
-  );
+  const found = findIntended(policy, workloads)[0]?.workload;
   if (found === undefined)
     return {
       message: `${message} If you no longer need the policy, delete it:`,
       repair: kubectl`delete workloadpolicy ${name} -n ${namespace}`,
     };
-  const { resource, object } = found;
-  const workload = `${resource.kind} ${object.metadata.name}`;
-  const other = templatePolicy(object, resource);
+  const { ref, policyName: other } = found;
+  const workload = `${ref.kind} ${ref.name}`;
   if (other) return { message: `${message} ${workload} uses the policy ${other} instead.` };
-  if (resource.kind === 'Job')
+  if (ref.kind === 'Job')
     return { message: `${message} To use the policy, recreate ${workload} with the policy label.` };
   return adviseOnBinding(`${message} ${workload} is not bound to the policy yet.`, found, name);
 }
 
-function adviseOnBinding(problem: string, { resource, object }: KnownWorkload, policy: string): Cause {
-  const { name, namespace = '' } = object.metadata;
-  const workload = { operand: `${resource.singular}/${name}`, tool: findTool(object) };
+function adviseOnBinding(problem: string, { ref, namespace, object }: Workload, policy: string): Cause {
+  const workload = { operand: workloadOperand(ref), tool: object?.tool };
   const { command, inGit } = findBindingStep(workload, { name: policy, namespace });
   const message = inGit === undefined ? problem : `${problem} ${toSentence(inGit)}`;
   return { message, repair: command };
@@ -190,10 +173,7 @@ function namedPolicies(
 ): ReadonlySet<string> {
   return new Set([
     ...pods.map(({ namespace, policyName }) => `${namespace}/${policyName}`),
-    ...workloads.map(
-      ({ resource, object }) =>
-        `${object.metadata.namespace ?? ''}/${templatePolicy(object, resource) ?? ''}`,
-    ),
+    ...workloads.map(({ workload }) => `${workload.namespace}/${workload.policyName ?? ''}`),
   ]);
 }
 
@@ -215,9 +195,9 @@ function checkProposals({ proposals }: ClusterFacts): readonly Finding[] {
  */
 function checkLearning({ proposals, workloads }: ClusterFacts): readonly Finding[] {
   const podSpecs = new Map(
-    itemsOf(workloads).map(({ resource, object }) => [
-      object.metadata.uid,
-      templateOf(object, resource).spec,
+    itemsOf(workloads).map(({ stored }) => [
+      stored.metadata.uid,
+      (stored.spec?.jobTemplate ?? stored).spec?.template?.spec,
     ]),
   );
   return itemsOf(proposals).flatMap((object) => {

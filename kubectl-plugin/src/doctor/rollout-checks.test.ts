@@ -2,8 +2,8 @@ import { API_VERSION, CLUSTER_POLICY_LABEL, POLICY_LABEL } from '@runtime-enforc
 import { expect, it } from 'vitest';
 import type { Pod } from '../base/kube-types.ts';
 import { policyOf } from '../cluster/objects.ts';
+import { Namespace } from '../model/namespace.ts';
 import { findings, healthy, known, METRICS, node, pod } from '../testing/doctor-facts.ts';
-import { podProtections } from '../model/pod-protection.ts';
 import type { ClusterFacts } from './facts.ts';
 import { servedNodes } from './progress.ts';
 
@@ -73,8 +73,8 @@ async function subjectsWith(
     metadata: { name, namespace: 'shop', labels: { [POLICY_LABEL]: name } },
     spec: { nodeName: 'n2', containers: [{ name: 'app' }] },
   }));
-  const byKey = new Map(policies.map((each) => [`shop/${each.metadata.name}`, each]));
-  const judged = podProtections({ pods, policies: byKey, agentNodes: servedNodes(facts) });
+  const shop = new Namespace({ name: 'shop', policies, agents: { agentNodes: servedNodes(facts) } });
+  const judged = shop.statesOf(pods).filter(({ isBound }) => isBound);
   return (await findings({ ...facts, pods: known(judged) })).map(({ subject }) => subject);
 }
 

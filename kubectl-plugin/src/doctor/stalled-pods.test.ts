@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { WORKLOADS } from '../cluster/workloads.ts';
-import { findings, known, node, pod } from '../testing/doctor-facts.ts';
+import { findings, known, node, pod, withObjects } from '../testing/doctor-facts.ts';
 import type { ClusterFacts } from './facts.ts';
 
 const DESCRIBE = 'kubectl describe pod agent-2 -n runtime-enforcer';
@@ -98,7 +98,7 @@ function withRefusal(message: string, updatedNumberScheduled: number): Partial<C
     message,
     lastTimestamp: '2026-05-31T23:30:00Z',
   };
-  return { workloads: known([{ resource, object }]), creationFailures: known([event]) };
+  return { ...withObjects([{ resource, object }]), creationFailures: known([event]) };
 }
 
 const LIMITS = 'kubectl describe limitrange,resourcequota -n runtime-enforcer';

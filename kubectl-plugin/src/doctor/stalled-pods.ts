@@ -2,7 +2,7 @@
 import { type Command, kubectl } from '../base/command.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
 import { nodeOf } from '../cluster/components.ts';
-import { type ClusterFacts, itemsOf, targetOf } from './facts.ts';
+import { type ClusterFacts, findNode, statusesOf, targetOf } from './facts.ts';
 
 /** Returns whether a node's kubelet has stopped reporting, for example because the node is off or cut off. */
 export function isUnreachable({ status }: Node): boolean {
@@ -21,12 +21,12 @@ export function intendedNodeOf(pod: Pod): string {
 /**
  * Describes why a pod is not running, as in `Evicted: Pod was rejected: …`. Returns the phase if no reason is known.
  */
-export function describePodState({ status }: Pod): string {
-  const { initContainerStatuses = [], containerStatuses = [], conditions = [] } = status ?? {};
-  const ofContainers = [...initContainerStatuses, ...containerStatuses].map(
-    ({ state }) => state?.waiting ?? state?.terminated,
+export function describePodState(pod: Pod): string {
+  const { status } = pod;
+  const ofContainers = statusesOf(pod).map(({ state }) => state?.waiting ?? state?.terminated);
+  const unscheduled = status?.conditions?.find(
+    (each) => each.type === 'PodScheduled' && each.status === 'False',
   );
-  const unscheduled = conditions.find((each) => each.type === 'PodScheduled' && each.status === 'False');
   const cause = [status, unscheduled, ...ofContainers].find(
     (each) => each?.reason && each.reason !== 'Completed',
   );
@@ -38,8 +38,8 @@ export function describePodState({ status }: Pod): string {
  * Returns the command that shows the log of a pod. If the pod has no log or its node is unreachable, the command shows
  * the pod's status and Events instead.
  */
-export function toInspectCommand(pod: Pod, { nodes }: Pick<ClusterFacts, 'nodes'>): Command {
-  const node = itemsOf(nodes).find(({ metadata }) => metadata.name === nodeOf(pod));
+export function toInspectCommand(pod: Pod, facts: ClusterFacts): Command {
+  const node = findNode(nodeOf(pod), facts);
   const isReadable = hasLogs(pod) && (node === undefined || !isUnreachable(node));
   return isReadable ? logsOf(pod) : kubectl`describe pod ${targetOf(pod)}`;
 }

@@ -1,6 +1,6 @@
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { expect, it } from 'vitest';
-import { healthy, known } from '../testing/doctor-facts.ts';
+import { healthy, known, withObjects } from '../testing/doctor-facts.ts';
 import { checkAutoBinding } from './template-checks.ts';
 import { toPrintedFinding } from './printed-finding.ts';
 
@@ -12,7 +12,7 @@ it('does not advise the label for the pods of an operator if automatic binding i
     ...(await healthy()),
     admissionPolicies: known([{ metadata: { name: 'runtime-enforcer-no-auto-bind' } }]),
     policies: known([policyWith({ executables: {} }, { binding: { autoBind: true, workload } })]),
-    unlabelledPods: known([{ metadata }]),
+    ...withObjects([], [{ metadata }]),
   });
   expect(findings.map((each) => toPrintedFinding(each))).toMatchObject([
     {
@@ -29,7 +29,7 @@ it('suggests no restart if it is unknown what a new pod would be denied', async 
   const findings = checkAutoBinding({
     ...(await healthy()),
     policies: known([policyWith({ executables: {} }, { binding: { autoBind: true, workload } })]),
-    unlabelledPods: known([{ metadata }]),
+    ...withObjects([], [{ metadata }]),
     newPodDenials: { ok: false, why: 'the server is busy' },
   });
   expect(findings.map((each) => toPrintedFinding(each))).toMatchObject([

@@ -3,31 +3,30 @@
 // - A policy has `autoBind`, which adds the policy label to new pods, but some pods of its workload lack the label.
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { workloadOfProposal, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { plugin } from '../base/command.ts';
-import { activeCondition, isFinished, ownerOf, type Pod } from '../base/kube-types.ts';
-import { findTool } from '../cluster/git-managers.ts';
-import { findWorkloadOf } from '../cluster/pod-owners.ts';
-import { templatePolicy } from '../cluster/workloads.ts';
+import { activeCondition, ownerOf, type Pod } from '../base/kube-types.ts';
+import { isTerminating } from '../cluster/components.ts';
 import { counted } from '../output/named.ts';
 import { StepRisks } from '../plans/steps/risks.ts';
 import { restartOf } from '../model/restart.ts';
 import { OPERATOR_LABEL_DANGER } from '../plans/steps/binding-step.ts';
-import { toWorkloadObject } from '../model/workload-object.ts';
 import { describeWorkloads } from '../model/workload-rows.ts';
 import {
   type Cause,
   type ClusterFacts,
   type Finding,
+  hasPolicyLabel,
   itemsOf,
   type KnownWorkload,
   type NewPodDenial,
 } from './facts.ts';
-import { EVERYTHING, readNamespace } from '../model/namespace-reader.ts';
+import { EVERYTHING, type Namespaces, readNamespace } from '../model/namespace-reader.ts';
+import type { Workload } from '../model/workload.ts';
+import { workloadOperand } from '../rules/policy-exceptions.ts';
 
 /**
  * The end of the name of a ValidatingAdmissionPolicy that the chart installs only if `autoBind` is unsupported or
@@ -47,45 +46,55 @@ export function checkTemplatePolicies(facts: ClusterFacts): readonly Finding[] {
       .filter(({ enforcement }) => enforcement.state === 'notEnforced')
       .map((pod) => `${pod.workloadKind} ${pod.namespace}/${pod.workloadName} ${pod.policyName}`),
   );
-  return itemsOf(facts.workloads).flatMap((workload): readonly Finding[] => {
-    const { resource, object } = workload;
-    const policy = templatePolicy(object, resource);
-    const subject = `${resource.kind} ${objectKey(object)}`;
-    if (!policy || existing.has(`${object.metadata.namespace ?? ''}/${policy}`)) return [];
-    if (reported.has(`${subject} ${policy}`) || object.metadata.deletionTimestamp !== undefined) return [];
-    if (resource.kind === 'Job' && !isActiveAndUnowned(object)) return [];
-    return [{ check: 'missing-policies', severity: 'error', subject, ...adviseOnMissing(workload, policy) }];
-  });
+  return itemsOf(facts.workloads)
+    .filter(hasLiveTemplate)
+    .flatMap(({ workload }): readonly Finding[] => {
+      const { title, namespace, policyName: policy } = workload;
+      if (!policy || existing.has(`${namespace}/${policy}`) || reported.has(`${title} ${policy}`)) return [];
+      return [
+        {
+          check: 'missing-policies',
+          severity: 'error',
+          subject: title,
+          ...adviseOnMissing(workload, policy),
+        },
+      ];
+    });
 }
 
-function adviseOnMissing({ resource, object }: KnownWorkload, policy: string): Cause {
-  const { name, namespace = '' } = object.metadata;
+function adviseOnMissing({ ref, namespace, object }: Workload, policy: string): Cause {
   const problem = `The pod template names the missing policy ${quote(policy)}, so the workload's next pods will not start.`;
-  const tool = findTool(object);
+  const tool = object?.tool;
   if (tool !== undefined)
     return {
       message: `${problem} Because ${tool} manages the workload, add the policy in git, or remove the policy label there.`,
     };
   // `unbind` is not suggested for a Job, because its pod template cannot be changed.
-  if (resource.kind === 'Job') return { message: `${problem} Create the policy.` };
-  const repair = plugin`unbind ${resource.singular}/${name} -n ${namespace}`;
+  if (ref.kind === 'Job') return { message: `${problem} Create the policy.` };
+  const repair = plugin`unbind ${workloadOperand(ref)} -n ${namespace}`;
   return { message: `${problem} Create the policy, or remove the policy label with this command:`, repair };
 }
 
-export function isActiveAndUnowned(job: KubeObject): boolean {
-  const isOver = ['Complete', 'Failed'].some((type) => activeCondition(job, type) !== undefined);
-  return !isOver && ownerOf(job) === '';
+/** Whether a workload is a Job that has finished, or that is reported as its owner, such as a CronJob. */
+export function isSpentJob({ workload, stored }: KnownWorkload): boolean {
+  const isOver = ['Complete', 'Failed'].some((type) => activeCondition(stored, type) !== undefined);
+  return workload.ref.kind === 'Job' && (isOver || ownerOf(stored) !== '');
 }
 
-/** Returns the workload that a policy binds through `autoBind`, also as a subject such as `Deployment shop/web`. */
-export function findAutoBound({
-  metadata: { name, namespace },
-  spec: { binding },
-}: WorkloadPolicy): { readonly target: WorkloadReference; readonly subject: string } | undefined {
-  const target = binding.workload ?? workloadOfProposal(name);
+/** Whether a mistake in the workload's pod template is worth reporting, because further pods can be made from it. */
+export function hasLiveTemplate(known: KnownWorkload): boolean {
+  return !isSpentJob(known) && !isTerminating(known.stored);
+}
+
+/** Returns the workload that a policy binds through `autoBind`. */
+export function findAutoBound(
+  { metadata, spec: { binding } }: WorkloadPolicy,
+  { of }: Namespaces,
+): Workload | undefined {
+  const target = binding.workload ?? workloadOfProposal(metadata.name);
   if (!binding.autoBind || target === undefined) return undefined;
   // The policy names a custom kind with its group, as in `Rollout.argoproj.io`, but a pod's owner kind has no group.
-  return { target, subject: `${target.kind.replace(/\..*/, '')} ${namespace}/${target.name}` };
+  return of(metadata.namespace).workload({ ...target, kind: target.kind.replace(/\..*/, '') });
 }
 
 /**
@@ -93,24 +102,18 @@ export function findAutoBound({
  * label only when a pod is created, so a pod that is older than the policy, for example, lacks the label.
  */
 export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
-  const unlabelled = groupRunningPods(itemsOf(facts.unlabelledPods), facts.owners);
-  const labelled = groupRunningPods(itemsOf(facts.podObjects), facts.owners);
   const isUnavailable = itemsOf(facts.admissionPolicies).some(({ metadata }) =>
     metadata.name.endsWith(NO_AUTO_BIND),
   );
   return itemsOf(facts.policies).flatMap((policy): readonly Finding[] => {
-    const bound = findAutoBound(policy);
-    if (bound === undefined) return [];
-    const { target, subject } = bound;
+    const workload = findAutoBound(policy, facts.namespaces);
+    const pods = listMissedPods(workload);
+    if (workload === undefined || pods.length === 0) return [];
+    const { title: subject, object } = workload;
     const { name, namespace } = policy.metadata;
-    const pods = unlabelled.get(subject);
-    if (pods === undefined) return [];
     const base = { check: 'auto-bind', severity: 'error', subject } as const;
     const problem = `Policy ${quote(name)} has autoBind, but does not apply to ${counted(pods.length, 'pod')} of this workload, because the policy label is missing there.`;
-    const found = itemsOf(facts.workloads).find(
-      ({ resource, object }) => `${resource.kind} ${objectKey(object)}` === subject,
-    );
-    const object = found && toWorkloadObject(found.object, found.resource);
+
     if (isUnavailable && (object === undefined || object.keeper !== undefined)) {
       const remedy = `The chart is installed without automatic binding. If a Kubernetes operator creates these pods, do not set the policy label through the operator while the pods run. ${OPERATOR_LABEL_DANGER} Use a policy that needs no label instead.`;
       return [
@@ -125,8 +128,7 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
       const remedy = `The chart is installed without automatic binding, so set the label ${POLICY_LABEL}=${name} in the pod template.`;
       return [{ ...base, message: `${problem} ${remedy}` }];
     }
-    const all = [...pods, ...(labelled.get(subject) ?? [])];
-    const replacement = restartOf({ ref: target, namespace, object, pods: all }, pods);
+    const replacement = restartOf(workload, pods);
     if (replacement === undefined)
       return [{ ...base, message: `${problem} The workload's next pod will get the label.` }];
     const reason = `${problem} Only new pods get the policy label`;
@@ -146,11 +148,11 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
 export async function fetchNewPodDenials(
   client: ApiClient,
   policies: readonly WorkloadPolicy[],
-  unlabelledPods: readonly Pod[],
-  owners: ClusterFacts['owners'],
+  namespaces: Namespaces,
 ): Promise<ReadonlyMap<string, NewPodDenial>> {
-  const unlabelled = groupRunningPods(unlabelledPods, owners);
-  const incomplete = policies.filter((policy) => unlabelled.has(findAutoBound(policy)?.subject ?? ''));
+  const incomplete = policies.filter(
+    (policy) => listMissedPods(findAutoBound(policy, namespaces)).length > 0,
+  );
   const denials = new Map<string, NewPodDenial>();
   for (const namespace of new Set(incomplete.map(({ metadata }) => metadata.namespace))) {
     const facts = await readNamespace(client, namespace, EVERYTHING);
@@ -165,11 +167,7 @@ export async function fetchNewPodDenials(
   return denials;
 }
 
-/** Groups the pods that have not ended and are not being deleted by their workload, such as `Deployment shop/web`. */
-function groupRunningPods(pods: readonly Pod[], owners: ClusterFacts['owners']): ReadonlyMap<string, Pod[]> {
-  const running = pods.filter((pod) => !isFinished(pod) && pod.metadata.deletionTimestamp === undefined);
-  return Map.groupBy(running, (pod) => {
-    const { kind, name } = findWorkloadOf(pod, owners);
-    return `${kind} ${pod.metadata.namespace ?? ''}/${name}`;
-  });
+/** Returns the pods of a workload that lack the policy label, unless they have ended or are being deleted. */
+function listMissedPods(workload: Workload | undefined): readonly Pod[] {
+  return workload?.pods.filter((pod) => !hasPolicyLabel(pod) && !isTerminating(pod)) ?? [];
 }

@@ -8,8 +8,8 @@ import { groupsOf } from '../base/groups.ts';
 import type { Pod } from '../base/kube-types.ts';
 import { isReady, nodeOf } from '../cluster/components.ts';
 import { counted } from '../output/named.ts';
-import { parseMetrics } from './agent-checks.ts';
-import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
+import { samplesOf } from './agent-checks.ts';
+import { type ClusterFacts, type Finding, itemsOf, statusesOf, targetOf } from './facts.ts';
 import { standingsOf } from './progress.ts';
 import { findReportedPod } from './reported-pods.ts';
 import { logsOf } from './stalled-pods.ts';
@@ -62,7 +62,7 @@ export function checkUncheckedContainers(facts: ClusterFacts): readonly Finding[
 }
 
 function reportedBy(agent: Pod, facts: ClusterFacts): readonly Unchecked[] {
-  return itemsOf(parseMetrics(facts.agentMetrics.get(objectKey(agent))))
+  return samplesOf(agent, facts)
     .filter(({ name }) => name === 'unchecked_container_info')
     .map(({ labels }) => ({
       pod: findReportedPod(labels, facts).title,
@@ -87,8 +87,8 @@ export function findStartedWithoutAgent(facts: AgentEvidence): readonly Omit<Unc
     // An agent on standby served the node while the new agent was starting, so only the new agent's exit counts.
     const hasStandby = agents.length < ofNode.length;
     const failedAtMs = Math.min(...agents.map(hasStandby ? exitedAtMs : unreadySinceMs));
-    const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
-    for (const { name, state } of [...initContainerStatuses, ...containerStatuses]) {
+
+    for (const { name, state } of statusesOf(pod)) {
       if (Date.parse(String(state?.running?.startedAt)) >= failedAtMs)
         found.push({ pod: objectKey(pod), container: name, agent });
     }

@@ -12,7 +12,7 @@ import { type Prose, prose } from '../base/prose.ts';
 import { nodeOf } from '../cluster/components.ts';
 import type { PodAndState } from '../model/pod-protection.ts';
 import { counted } from '../output/named.ts';
-import { execIn, findCause, parseMetrics } from './agent-checks.ts';
+import { execIn, findCause, samplesOf } from './agent-checks.ts';
 import { aboutNode, type ClusterFacts, type Finding, isAboutNode, itemsOf } from './facts.ts';
 import { intendedNodeOf } from './stalled-pods.ts';
 import { exemptNamespacesOf } from './startup-checks.ts';
@@ -111,7 +111,7 @@ function findPassedPods(facts: ClusterFacts): ReadonlySet<string> {
     if (isUncheckedDaemonSetStart({ reason, message })) passed.add(`${namespace}/${name}`);
   }
   const hasCounted = (agent: Pod): boolean =>
-    itemsOf(parseMetrics(facts.agentMetrics.get(objectKey(agent)))).some(
+    samplesOf(agent, facts).some(
       ({ name, labels, value }) =>
         name === 'gate_passed_containers_total' && labels.get('reason') === 'daemon-set' && value > 0,
     );

@@ -108,3 +108,9 @@ export function isInScope(container: WorkloadContainer, scope: NarrowScope | und
   if (scope?.image !== undefined) return repositoryOfRecord(container) === scope.image;
   return scope === undefined || isDeepStrictEqual(toWorkloadScope(container), scope);
 }
+
+export const IMAGE_REASONS: Readonly<Record<ImageReason, string>> = {
+  run: 'the pod runs only once, and the next Job or pod can have another name',
+  revision: 'an operator creates the Deployment, and the next Deployment can have another name',
+  injected: 'the container is injected into the pod, and other workloads can get the same container',
+};

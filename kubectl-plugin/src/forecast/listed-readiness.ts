@@ -10,10 +10,16 @@ import { describeGap } from '../evidence/evidence-gaps.ts';
 import { rulesSinceOf } from '../evidence/observation.ts';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { CLUSTER_POLICIES, clusterPolicyOf, listObjects, statusErrorOf } from '../cluster/objects.ts';
+import {
+  CLUSTER_POLICIES,
+  clusterPolicyOf,
+  isParsed,
+  listObjects,
+  orError,
+  statusErrorOf,
+} from '../cluster/objects.ts';
 import type { ListedReadiness } from './readiness-report.ts';
 import type { WorkloadRow } from '../model/workload-row.ts';
-import { isParsed, orError } from '../model/protection-facts.ts';
 import { type WorkloadCheck, checkWorkloads, withoutUntilReady } from './workload-readiness.ts';
 import type { Namespace } from '../model/namespace.ts';
 import { toWorkloadKey } from '../model/workload.ts';

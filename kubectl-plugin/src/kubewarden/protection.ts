@@ -42,12 +42,7 @@ export const showProtection: RunCommand = async ({ terminal, connect }, _operand
   // A CronJob has no pod between its runs, so use its pod template to list it anyway.
   const cronJobs = (await listObjects(connection.reader, CRON_JOBS, namespace).catch(ignoreForbidden)) ?? [];
   const templates = cronJobs.map((each) => toWorkloadObject(each, CRON_JOBS).template);
-  const states = [
-    ...facts.all.flatMap((each) => each.statesOf(each.pods ?? [])),
-    ...Array.from(Map.groupBy(templates, ({ metadata }) => metadata.namespace ?? '')).flatMap(([name, own]) =>
-      facts.of(name).statesOf(own),
-    ),
-  ];
+  const states = [...facts.statesOf(facts.pods), ...facts.statesOf(templates)];
   for (const row of states.filter(({ isBound }) => isBound).flatMap(rowsOf)) {
     // The name alone is not a unique key: during a rollout a workload can have pods of two policies, and workloads of
     // different kinds can share a name.

@@ -1,10 +1,19 @@
 // Fetches the objects from which namespace.ts builds its model.
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import type { Pod } from '../base/kube-types.ts';
 import { oncePerObject } from '../base/memoize.ts';
+import { type AgentFacts, findAgents, findInstallation } from '../cluster/agent-standings.ts';
 import {
+  errorsOf,
   ignoreForbidden,
   listObjects,
+  orError,
   PODS,
   POLICIES,
   policyOrOutlineOf,
@@ -14,17 +23,11 @@ import {
 } from '../cluster/objects.ts';
 import { readPodOwners } from '../cluster/pod-owners.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
-import { Namespace } from './namespace.ts';
-import {
-  errorsOf,
-  findAgents,
-  findContainerEvents,
-  findInstallation,
-  orError,
-  withGateRefusals,
-} from './protection-facts.ts';
+import type { WorkloadContainer } from '../evidence/narrow-scope.ts';
+import { findContainerEvents, withGateRefusals } from './container-events.ts';
+import { Namespace, type NamespaceContents, type PlacedContainer, refOfProposal } from './namespace.ts';
 import { hasUnlistedOwner, toWorkloadObject, workloadSelector } from './workload-object.ts';
-import type { AgentFacts } from './pod-protection.ts';
+import { countPodsByPolicy, type PodAndState } from './pod-protection.ts';
 
 /** If the user may not list a resource, `required` throws the ApiError, and `optional` notes it in `forbidden`. */
 type Need = 'required' | 'optional';
@@ -65,8 +68,13 @@ export interface Namespaces {
   readonly all: readonly Namespace[];
   /** Returns the namespace with this name. It is empty if none of the objects that were read is in it. */
   readonly of: (name: string) => Namespace;
+  /** Returns the states of pods or pod templates of any of these namespaces, grouped by namespace. */
+  readonly statesOf: (pods: readonly Pod[]) => readonly PodAndState[];
+  /** The pods of all these namespaces. */
+  readonly pods: readonly Pod[];
   /** The resources that the user may not list, except Events. */
   readonly forbidden: readonly string[];
+  /** Whether Events were not read, or may not be listed. */
   readonly areEventsHidden: boolean;
   readonly agents: AgentFacts | undefined;
   /** The errors of the policies that cannot be parsed, followed by those of the proposals. */
@@ -74,8 +82,8 @@ export interface Namespaces {
 }
 
 // A command can read the same list several times from its ClusterReader, but should parse each object only once.
-const parsePolicy = oncePerObject(orError(policyOrOutlineOf));
-const parseProposal = oncePerObject(orError(proposalOf));
+export const parsePolicy = oncePerObject(policyOrOutlineOf);
+const parseProposal = oncePerObject(proposalOf);
 
 export async function readNamespace(client: ApiClient, name: string, needs: Needs): Promise<Namespace> {
   return (await readNamespaces(client, name, needs)).of(name);
@@ -96,12 +104,14 @@ export async function readNamespaces(
     return objects;
   }
   // Each list is parsed as soon as it arrives, while the other requests are still under way.
-  async function listParsed<T>(
+  async function listParsed(
     resource: TypedResource,
     need: Need | undefined,
-    parse: (object: KubeObject) => T,
+    parse: (object: KubeObject) => unknown,
   ) {
-    return ((await list(resource, need)) ?? []).map((object) => ({ object, parsed: parse(object) }));
+    const objects = await list(resource, need);
+    objects?.forEach(orError(parse));
+    return objects;
   }
   // The pods are requested before the agents, so that a ClusterReader can take the agents' pods from a list of all pods.
   const [policies, proposals, pods, objects, agents, agentEvents] = await Promise.all([
@@ -117,47 +127,137 @@ export async function readNamespaces(
     needs.agents && (needs.agents === 'serving' ? findAgents(client) : findInstallation(client)),
     needs.events && findContainerEvents(client, scope),
   ]);
-  const events = await withGateRefusals(client, scope, {
-    pods: pods ?? [],
-    agentNodes: agents?.agentNodes,
-    containerEvents: agentEvents,
-  });
+  const containerEvents = await withGateRefusals(client, scope, agentEvents, { pods, agents });
   const owners = await readPodOwners(client, (needs.objects ? pods?.filter(hasUnlistedOwner) : pods) ?? []);
 
   const forbidden = [PODS, ...WORKLOADS, PROPOSALS, POLICIES]
     .filter((resource) => refused.has(resource))
     .map(({ plural }) => plural);
+  return toNamespaces({
+    objects: objects.flat(),
+    pods,
+    owners,
+    policies,
+    proposals,
+    containerEvents,
+    agents,
+    forbidden,
+  });
+}
+
+/** The objects of several namespaces. The policies and proposals are as the API server has them. */
+interface Contents extends Omit<NamespaceContents, 'name' | 'policies' | 'storedPolicies' | 'proposals'> {
+  readonly policies?: readonly KubeObject[] | undefined;
+  readonly proposals?: readonly KubeObject[] | undefined;
+}
+
+/** Sorts objects into their namespaces. It serves callers that must choose their own requests, such as `doctor`. */
+export function toNamespaces(contents: Contents): Namespaces {
+  const {
+    objects = [],
+    pods,
+    policies = [],
+    proposals = [],
+    containerEvents,
+    agents,
+    forbidden = [],
+  } = contents;
   const podsIn = Map.groupBy(pods ?? [], namespaceOf);
-  const objectsIn = Map.groupBy(objects.flat(), ({ template }) => namespaceOf(template));
-  const policiesIn = Map.groupBy(policies, ({ object }) => namespaceOf(object));
-  const proposalsIn = Map.groupBy(proposals, ({ object }) => namespaceOf(object));
-  const eventsIn = Map.groupBy(events ?? [], ({ podNamespace }) => podNamespace);
+  const objectsIn = Map.groupBy(objects, ({ template }) => namespaceOf(template));
+  const policiesIn = Map.groupBy(policies, namespaceOf);
+  const proposalsIn = Map.groupBy(proposals, namespaceOf);
+  const eventsIn = Map.groupBy(containerEvents ?? [], ({ podNamespace }) => podNamespace);
   function create(name: string): Namespace {
     return new Namespace({
+      ...contents,
       name,
       objects: objectsIn.get(name),
       pods: pods && (podsIn.get(name) ?? []),
-      owners,
-      policies: policiesIn.get(name)?.map(({ parsed }) => parsed),
-      storedPolicies: policiesIn.get(name)?.map(({ object }) => object),
-      proposals: proposalsIn.get(name)?.map(({ parsed }) => parsed),
-      containerEvents: events && (eventsIn.get(name) ?? []),
-      agents,
-      forbidden,
+      policies: policiesIn.get(name)?.map(orError(parsePolicy)),
+      storedPolicies: policiesIn.get(name),
+      proposals: proposalsIn.get(name)?.map(orError(parseProposal)),
+      containerEvents: containerEvents && (eventsIn.get(name) ?? []),
     });
   }
   const names = new Set([podsIn, objectsIn, policiesIn, proposalsIn].flatMap((each) => [...each.keys()]));
   const byName = new Map([...names].sort().map((name) => [name, create(name)]));
+  const of = (name: string) => byName.getOrInsertComputed(name, create);
   return {
     all: [...byName.values()],
-    of: (name) => byName.getOrInsertComputed(name, create),
+    of,
+    statesOf: (given) =>
+      [...Map.groupBy(given, namespaceOf)].flatMap(([name, own]) => of(name).statesOf(own)),
+    pods: pods ?? [],
     forbidden,
-    areEventsHidden: needs.events !== undefined && events === undefined,
+    areEventsHidden: containerEvents === undefined,
     agents,
-    unreadable: errorsOf([...policies, ...proposals].map(({ parsed }) => parsed)),
+    unreadable: errorsOf([...policies.map(orError(parsePolicy)), ...proposals.map(orError(parseProposal))]),
   };
 }
 
 function namespaceOf({ metadata }: KubeObject): string {
   return metadata.namespace ?? '';
+}
+
+/** Counts the pods that use each policy. Returns undefined if the user may not list pods or policies. */
+export async function fetchPodCounts(
+  client: ApiClient,
+  namespace: string | undefined,
+): Promise<ReadonlyMap<PolicyKey, number> | undefined> {
+  const [policies, agents] = await Promise.all([
+    listObjects(client, POLICIES, namespace).catch(ignoreForbidden),
+    findAgents(client),
+  ]);
+  if (policies === undefined) return undefined;
+  const selector = boundPodSelector(policies.map(parsePolicy));
+  const pods = await listObjects(client, PODS, namespace, selector).catch(ignoreForbidden);
+  return (
+    pods &&
+    countPodsByPolicy(
+      toNamespaces({ policies, agents })
+        .statesOf(pods)
+        .filter(({ isBound }) => isBound),
+    )
+  );
+}
+
+/**
+ * Returns a label selector for the pods to which these policies may apply. Returns undefined, which selects all pods,
+ * if one of the policies is known to apply to pods without the policy label. A `binding` that cannot be parsed is
+ * ignored.
+ */
+export function boundPodSelector(policies: readonly WorkloadPolicy[]): string | undefined {
+  return policies.some(isImplicit) ? undefined : POLICY_LABEL;
+}
+
+/** Returns the pods of a namespace by name, or undefined if the user may not list pods. */
+export async function listPodsByName(client: ApiClient, namespace: string) {
+  const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
+  return pods && new Map(pods.map((pod) => [pod.metadata.name, pod]));
+}
+
+/**
+ * Decides for each exec whether an exception for it should name the image instead of the workload, and adds the reason
+ * as `imageReason`. It reads the workloads from the cluster to find that out.
+ */
+export async function withImageReasons<Exec extends PlacedContainer>(
+  client: ApiClient,
+  namespace: string,
+  execs: readonly Exec[],
+): Promise<(Exec & Pick<WorkloadContainer, 'imageReason'>)[]> {
+  if (execs.length === 0) return [];
+  const origins = await readNamespace(client, namespace, PODS_AND_OBJECTS);
+  return execs.map((exec) => origins.place(exec));
+}
+
+/** Returns the pod spec of a proposal's workload, or undefined if that workload was not listed. */
+export type PodSpecOf = (proposal: WorkloadPolicyProposal) => unknown;
+
+/**
+ * Lists the built-in workloads of one namespace, or of all if `namespace` is undefined. A command that handles many
+ * proposals can then look up their pod specs without a request for each proposal.
+ */
+export async function listPodSpecs(client: ApiClient, namespace: string | undefined): Promise<PodSpecOf> {
+  const { of } = await readNamespaces(client, namespace, { objects: 'optional' });
+  return (proposal) => of(proposal.metadata.namespace).workload(refOfProposal(proposal)).template?.spec;
 }

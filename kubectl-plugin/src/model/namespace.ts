@@ -1,6 +1,5 @@
 // The model of a namespace that every command and the browser page use. This is the only place that decides to which
 // workload a pod, a violation or a proposal belongs. It sends no request; namespace-reader.ts fetches the objects.
-import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { readController, repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import {
@@ -14,14 +13,14 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { type ContainerEvent, imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { isFinished, type Pod } from '../base/kube-types.ts';
-import { PROPOSALS } from '../cluster/objects.ts';
+import type { AgentFacts } from '../cluster/agent-standings.ts';
+import { errorsOf, isParsed, PROPOSALS } from '../cluster/objects.ts';
 import { findWorkloadOf, type PodOwners, toOwnerKey } from '../cluster/pod-owners.ts';
 import { containerNames } from '../cluster/workloads.ts';
 import { findImageReason, type WorkloadContainer, type WorkloadOrigin } from '../evidence/narrow-scope.ts';
-import { type AgentFacts, assessPods, type PodAndState } from './pod-protection.ts';
+import { assessPods, type PodAndState } from './pod-protection.ts';
 import { isPartOfOwner, toWorkloadKey, Workload, type WorkloadViolation } from './workload.ts';
 import type { WorkloadObject } from './workload-object.ts';
-import { errorsOf, isParsed } from './protection-facts.ts';
 
 /** The objects of one namespace. A list that is left out was not read. */
 export interface NamespaceContents {
@@ -143,12 +142,11 @@ export class Namespace {
 
   /**
    * Returns the state of each of these pods or pod templates under the policies of the namespace, in the same order.
-   * @param given other versions of those policies, such as the versions that a command will write
+   * @param policies other versions of those policies, such as the versions that a command will write
    */
-  statesOf(pods: readonly Pod[], given = this.policies): readonly PodAndState[] {
-    const policies = new Map(given.map((each) => [toPolicyKey(each.metadata), each]));
+  statesOf(pods: readonly Pod[], policies = this.policies): readonly PodAndState[] {
     const { containerEvents } = this;
-    return assessPods({ ...this.agents, containerEvents, pods, policies, owners: this.#owners });
+    return assessPods(pods, { ...this.agents, containerEvents, policies, owners: this.#owners });
   }
 
   /**
@@ -250,19 +248,6 @@ export class Namespace {
       if (owner !== undefined && kind === 'Job') note(owner, 'Never');
     return runsOnce;
   }
-}
-
-/** Builds a Namespace for each namespace that has one of these pods. */
-export function toNamespaces(all: {
-  readonly pods: readonly Pod[];
-  readonly policies: readonly WorkloadPolicy[];
-  readonly owners?: PodOwners | undefined;
-}): Namespace[] {
-  const policiesIn = Map.groupBy(all.policies, ({ metadata }) => metadata.namespace);
-  return Array.from(
-    Map.groupBy(all.pods, ({ metadata }) => metadata.namespace ?? ''),
-    ([name, pods]) => new Namespace({ name, pods, policies: policiesIn.get(name), owners: all.owners }),
-  );
 }
 
 /** Returns the workload that a violation names, or its pod if it names none. */

@@ -1,8 +1,10 @@
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import type { Pod } from '../base/kube-types.ts';
+import type { AgentFacts } from '../cluster/agent-standings.ts';
+import { Namespace, type NamespaceContents } from './namespace.ts';
 import { describe, expect, it } from 'vitest';
-import { podProtections } from './pod-protection.ts';
 
 function policy(status?: object): WorkloadPolicy {
   const parsed = parseWorkloadPolicy({
@@ -28,6 +30,23 @@ const pod = (more: { label?: string; node?: string; phase?: string } = {}): Kube
   spec: { nodeName: more.node ?? 'n1' },
   status: { phase: more.phase ?? 'Running' },
 });
+
+type Facts = AgentFacts &
+  Pick<NamespaceContents, 'containerEvents'> & {
+    pods: readonly Pod[];
+    policies: ReadonlyMap<string, WorkloadPolicy>;
+  };
+
+/** Returns the states of the pods that have a policy. */
+function podProtections({ pods, policies, containerEvents, ...agents }: Facts) {
+  const namespace = new Namespace({
+    name: 'shop',
+    policies: [...policies.values()],
+    containerEvents,
+    agents,
+  });
+  return namespace.statesOf(pods).filter(({ isBound }) => isBound);
+}
 
 function enforcement(
   given: Parameters<typeof pod>[0],

@@ -4,7 +4,7 @@ import {
   type ExclusionReason,
   findPlatformExclusion,
 } from '@runtime-enforcer/api/status/nodes/agent-placement';
-import { isProductPod, summarizeByNamespace } from '@runtime-enforcer/api/policy/applied-policies';
+import { isProductPod, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import {
   containerFieldPath,
@@ -32,6 +32,7 @@ import { findWorkloadOf, type PodOwners } from '../cluster/pod-owners.ts';
 import { containerNames } from '../cluster/workloads.ts';
 import type { WorkloadNote } from './workload-notes.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
+import type { AgentFacts } from '../cluster/agent-standings.ts';
 
 /** A pod and its enforcement state. */
 export interface PodAndState extends StateOfPod {
@@ -64,24 +65,10 @@ export type Enforcement =
   | { readonly state: 'enforced' | 'finished' | 'pending' }
   | { readonly state: 'notEnforced'; readonly why: string };
 
-export interface AgentFacts {
-  /** The names of the nodes with a ready agent, or undefined if the agents could not be listed. */
-  readonly agentNodes: ReadonlySet<string> | undefined;
-  /** The names of the nodes that have an agent, whether it is ready or not. */
-  readonly installedNodes?: ReadonlySet<string> | undefined;
-  /**
-   * Set if the statuses of all policies may be out of date, for example because no controller is ready. It says why.
-   */
-  readonly outage?: string | undefined;
-  /** The namespaces in which the agents run. They identify Runtime Enforcer's own pods, which are exempt. */
-  readonly productNamespaces?: ReadonlySet<string> | undefined;
-}
-
-export interface ProtectionFacts extends AgentFacts {
-  readonly pods: readonly Pod[];
-  readonly owners?: PodOwners | undefined;
-  /** The policies, keyed by `namespace/name`. */
-  readonly policies: ReadonlyMap<string, WorkloadPolicy>;
+/** What the states of the pods of one namespace follow from. */
+interface ProtectionFacts extends AgentFacts {
+  readonly owners: PodOwners;
+  readonly policies: readonly WorkloadPolicy[];
   /**
    * The latest Event that an agent wrote for each container, and the earlier Events about containers that started
    * unchecked. It is undefined if Events could not be listed.
@@ -89,16 +76,12 @@ export interface ProtectionFacts extends AgentFacts {
   readonly containerEvents?: readonly ContainerEvent[] | undefined;
 }
 
-/** Returns the state of each pod that names a policy or to which a policy applies, in the order of `facts.pods`. */
-export function podProtections(facts: ProtectionFacts): readonly PodAndState[] {
-  return assessPods(facts).filter(({ isBound }) => isBound);
-}
-
-/** Returns the state of every pod, including those without a policy, in the order of `facts.pods`. */
-export function assessPods(facts: ProtectionFacts): readonly PodAndState[] {
-  const { pods, policies, agentNodes, productNamespaces = new Set(), containerEvents, outage } = facts;
-  const summaries = summarizeByNamespace(policies.values());
-  const former = Map.groupBy(policies.values().filter(mayHaveApplied), ({ metadata }) => metadata.namespace);
+/** Returns the state of each pod, including those without a policy, in the same order. */
+export function assessPods(pods: readonly Pod[], facts: ProtectionFacts): readonly PodAndState[] {
+  const { policies, agentNodes, productNamespaces, containerEvents, outage } = facts;
+  const byName = new Map(policies.map((each) => [each.metadata.name, each]));
+  const implicit = summarizePolicies(policies);
+  const former = policies.filter(mayHaveApplied);
   const nowMs = clusterNowMs();
   return pods.map((pod): PodAndState => {
     const labels = labelsOf(pod);
@@ -106,8 +89,7 @@ export function assessPods(facts: ProtectionFacts): readonly PodAndState[] {
     const { name: podName, namespace = '' } = pod.metadata;
     const nodeName = pod.spec?.nodeName ?? '';
     const labelled = binding.kind === 'policy' ? binding.policyName : undefined;
-    const named =
-      labelled === undefined ? undefined : policies.get(toPolicyKey({ namespace, name: labelled }));
+    const named = labelled === undefined ? undefined : byName.get(labelled);
     const containers = toPodContainers(pod);
     const events = containerEvents && eventsOfPod(pod.metadata, nodeName, containerEvents);
     const [gateRefusal] = isFinished(pod) ? [] : findGateRefusals(containers, events).values();
@@ -123,7 +105,7 @@ export function assessPods(facts: ProtectionFacts): readonly PodAndState[] {
         isProductPod: isProductPod({ namespace, labels }, productNamespaces),
         node: nodeName === '' ? undefined : { name: nodeName, hasReadyAgent, isAgentDown },
         selectedExclusion: findSelectedExclusion(pod),
-        former: former.get(namespace),
+        former,
         problem: findPodProblem(containers, events),
         areEventsHidden: containerEvents === undefined,
         gateRefusal,
@@ -131,7 +113,7 @@ export function assessPods(facts: ProtectionFacts): readonly PodAndState[] {
         nowMs,
       },
       named,
-      summaries.get(namespace) ?? {},
+      implicit,
     );
     const isUnreadable =
       judged.state === 'unknown' && judged.policies.some((each) => statusErrorOf(each.policy));

@@ -9,7 +9,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { labelsOf, ownerOf, textsOf } from '../base/kube-types.ts';
+import { createdMsOf, labelsOf, ownerOf, textsOf } from '../base/kube-types.ts';
 import { ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';
 import { CONTROLLER_REVISIONS, POD_TEMPLATE, templateOf, WORKLOADS } from '../cluster/workloads.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
@@ -112,8 +112,4 @@ function findRunsWithNewImage(jobs: readonly KubeObject[]): KubeObject[] {
     imagesByOwner.set(ownerOf(job), images);
   }
   return found;
-}
-
-function createdMsOf({ metadata }: KubeObject): number {
-  return Date.parse(String(metadata['creationTimestamp']));
 }

@@ -8,7 +8,7 @@ import {
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { plugin } from '../base/command.ts';
 import { prose } from '../base/prose.ts';
-import { isFinished, type Pod } from '../base/kube-types.ts';
+import { createdMsOf, isFinished, type Pod } from '../base/kube-types.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
 import type { ClusterReader } from '../cluster/cluster-reader.ts';
@@ -99,8 +99,8 @@ export async function findWorkloadPod(connection: Connection, operand: string): 
   const { reader, namespace } = connection;
   const named = await resolveWorkload(operand, () => Promise.resolve(connection));
   const pods = findNamedPods(await readNamespace(reader, namespace, PODS_AND_OBJECTS), named);
-  const createdAt = ({ pod }: WorkloadPod) => Date.parse(String(pod.metadata.creationTimestamp)) || 0;
-  const newestFirst = pods.toSorted((one, other) => createdAt(other) - createdAt(one));
+
+  const newestFirst = pods.toSorted((one, other) => createdMsOf(other.pod) - createdMsOf(one.pod));
   const scheduled = newestFirst.find(({ pod }) => nodeOf(pod) !== '');
   if (scheduled !== undefined) return scheduled;
 

@@ -1,3 +1,4 @@
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import type { Naming } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -80,6 +81,11 @@ export class Workload {
   /** The pod template in the form of a pod, if the workload's object was listed. */
   get template(): Pod | undefined {
     return this.object?.template;
+  }
+
+  /** The policy that the label of the pod template names. */
+  get policyName(): string | undefined {
+    return labelsOf(this.template ?? {}).get(POLICY_LABEL);
   }
 
   /** The pod template, if there is one, followed by the pods that have not finished. */

@@ -24,8 +24,9 @@ import {
   storedManagerOf,
   withReadStatus,
 } from '../cluster/objects.ts';
+import { listCopies } from '../cluster/policy-lookup.ts';
+import { fetchPodCounts } from '../model/namespace-reader.ts';
 import { counted, shortList } from '../output/named.ts';
-import { fetchPodCounts, listCopies } from '../model/protection-facts.ts';
 import { areCopiesInForce, type Coverage, isInForce } from './late-nodes.ts';
 import { findCurrentCopies } from './policy-copies.ts';
 import type { Wait } from './plan.ts';

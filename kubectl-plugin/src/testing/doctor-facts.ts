@@ -1,9 +1,14 @@
 import { ROOT_CHART_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import { createAuthority } from '@runtime-enforcer/certs/authority';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import type { Pod, Workload } from '../base/kube-types.ts';
+import type { WorkloadResource } from '../cluster/workloads.ts';
 import { diagnose } from '../doctor/diagnose.ts';
 import type { ClusterFacts, Known } from '../doctor/facts.ts';
+import { toKnownWorkloads } from '../doctor/gather-facts.ts';
 import { toPrintedFinding } from '../doctor/printed-finding.ts';
+import { toNamespaces } from '../model/namespace-reader.ts';
+import { toWorkloadObject } from '../model/workload-object.ts';
 
 const NOW = new Date('2026-06-01T00:00:00Z');
 const DAY_MS = 86_400_000;
@@ -55,6 +60,19 @@ export const METRICS = [
 export const certificateEnd = (daysLeft: number) =>
   `runtime_enforcer_certificate_end_timestamp_seconds{certificate="grpc"} ${(NOW.getTime() + daysLeft * DAY_MS) / 1_000}`;
 
+/** Returns the facts about these workloads and pods. */
+export function withObjects(
+  workloads: readonly { resource: WorkloadResource; object: Workload }[],
+  pods: readonly Pod[] = [],
+): Pick<ClusterFacts, 'namespaces' | 'workloads'> {
+  const listed = workloads.map(({ resource, object }) => ({
+    stored: object,
+    object: toWorkloadObject(object, resource),
+  }));
+  const namespaces = toNamespaces({ objects: listed.map(({ object }) => object), pods });
+  return { namespaces, workloads: known(toKnownWorkloads(listed, namespaces)) };
+}
+
 export async function healthy(): Promise<ClusterFacts> {
   const ca = await caBundle(300);
   return {
@@ -80,10 +98,8 @@ export async function healthy(): Promise<ClusterFacts> {
     clusterPolicies: known([]),
     proposals: known([]),
     pods: known([]),
-    podObjects: known([]),
     boundPods: known([]),
-    unlabelledPods: known([]),
-    workloads: known([]),
+    ...withObjects([]),
   };
 }
 

@@ -32,7 +32,6 @@ import {
 import { OPERATOR_LABEL_DANGER } from '../steps/binding-step.ts';
 import { warnOfBinding } from '../denial-preview.ts';
 import { describeMissedContainers, predictContainers } from '../../model/missed-containers.ts';
-import { listPolicies } from '../../model/protection-facts.ts';
 import {
   ALL_PODS_STOP,
   breaksSelector,
@@ -46,6 +45,7 @@ import { CONTINUE, type PlanStep, type Plan, saying, toWarnings } from '../plan.
 import { awaitPods, listOwnPods } from '../rollout-wait.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { listPolicies } from '../../cluster/policy-lookup.ts';
 
 /**
  * How often a patch of a workload is tried when it meets a conflict. Conflicts are common during a rollout, when

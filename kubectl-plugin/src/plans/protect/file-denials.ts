@@ -8,7 +8,7 @@ import { prose } from '../../base/prose.ts';
 import { labelsOf } from '../../base/kube-types.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
-import { listPolicies } from '../../model/protection-facts.ts';
+import { listPolicies } from '../../cluster/policy-lookup.ts';
 import {
   describeUnknownDenials,
   listCopyChanges,

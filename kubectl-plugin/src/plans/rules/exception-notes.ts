@@ -5,7 +5,7 @@ import { containsScope, settingsIn } from '@runtime-enforcer/api/policy/exceptio
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { prose } from '../../base/prose.ts';
 import { type Command, plugin, toNamespaceWords } from '../../base/command.ts';
-import { findImageReason, type WorkloadOrigin } from '../../evidence/narrow-scope.ts';
+import { findImageReason, IMAGE_REASONS, type WorkloadOrigin } from '../../evidence/narrow-scope.ts';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { type Settings, splitSettings, hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
@@ -22,10 +22,10 @@ import {
   fetchCheckedContainers,
   findCovered,
 } from '../../model/exception-coverage.ts';
-import { IMAGE_REASONS, readOrigins } from '../../model/lasting-scope.ts';
 import { remedyCommand } from '../../views/advice/violation-remedies.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
 
 /**
  * Describes which containers each new exception covers at present. If the user may list pods and policies, it warns if
@@ -71,7 +71,7 @@ async function readOrigin(
   namespace: string,
   workload: WorkloadReference,
 ): Promise<WorkloadOrigin> {
-  return (await readOrigins(client, namespace, [workload])).originOf(workload);
+  return (await readNamespace(client, namespace, PODS_AND_OBJECTS)).originOf(workload);
 }
 
 /**

@@ -19,7 +19,7 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
-import type { WorkloadContainer, NarrowScope } from '../../evidence/narrow-scope.ts';
+import { IMAGE_REASONS, type NarrowScope, type WorkloadContainer } from '../../evidence/narrow-scope.ts';
 import type { Advice } from '../../advice/adviser.ts';
 import { findOmission, type Omission } from '../../advice/bulk-allowance.ts';
 import { findCoveredAttack } from '../../advice/doubts.ts';
@@ -29,9 +29,8 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { EXIT_ERROR, EXIT_FINDING } from '../../base/exit-code.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
-import { isOnTrial, listPolicyCopies } from '../../cluster/policy-lookup.ts';
+import { isOnTrial, listNeighbours, listPolicyCopies } from '../../cluster/policy-lookup.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { IMAGE_REASONS, withImageReasons } from '../../model/lasting-scope.ts';
 import { describeAttack, describeLastingSuspicion } from '../../views/exceptions/left-commands.ts';
 import type { RuleChange } from '../../rules/rule-edits.ts';
 import { type Shortfall, toWarnings } from '../plan.ts';
@@ -47,13 +46,13 @@ import {
   type StoredAdvice,
 } from '../../views/advice/next-steps.ts';
 import { nameWorkload } from '../../views/advice/violation-summary.ts';
-import { listNeighbours } from '../../model/protection-facts.ts';
 import { withVolumeStates } from '../../model/volume-states.ts';
 import { isOfWorkload } from '../../model/workload-rows.ts';
 import { describeSuggestions } from '../../views/advice/shell-suggestions.ts';
 import { fromViolationsCommand, remedyCommand } from '../../views/advice/violation-remedies.ts';
 import { followsDefault, type Need, toChanges } from '../../rules/needs.ts';
 import { adviseNow, findShellSuggestions } from '../../advice/present-advice.ts';
+import { withImageReasons } from '../../model/namespace-reader.ts';
 
 const NO_RULE = 'no rule can allow it';
 const ALLOW_ANY_COMMAND = 'To allow the shell for every command, including an injected one:';

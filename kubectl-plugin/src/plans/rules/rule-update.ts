@@ -33,7 +33,7 @@ import { PluginError, validValue } from '../../base/plugin-error.ts';
 import { isWarning, type Note, type Terminal, type Warning } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { type Change, clusterPolicyOf, ignoreForbidden } from '../../cluster/objects.ts';
-import { findPolicy } from '../../cluster/policy-lookup.ts';
+import { findPolicy, listCopies } from '../../cluster/policy-lookup.ts';
 import {
   adding,
   type ExceptionEdit,
@@ -57,7 +57,6 @@ import { warnAfterClusterOmit, warnAfterOmit } from '../protect/recording.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { listCopies } from '../../model/protection-facts.ts';
 import { followsDefault } from '../../rules/needs.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([

@@ -27,7 +27,7 @@ import { listCopyChanges, warnOfChanges } from '../denial-preview.ts';
 import { describeWithdrawal } from '../../views/exceptions/withdrawal-effect.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { listCopies } from '../../model/protection-facts.ts';
+import { listCopies } from '../../cluster/policy-lookup.ts';
 import { findEntrypointHarm } from './entrypoint-refusal.ts';
 
 /** A request to remove paths or other rules from certain exceptions, such as the exceptions for one workload. */

@@ -25,12 +25,12 @@ import {
 import { shortList } from '../../output/named.ts';
 import { toTemporaryChange } from '../../rules/policy-exceptions.ts';
 import { type PolicyChange, warnOfChanges } from '../denial-preview.ts';
-import { listCopies } from '../../model/protection-facts.ts';
 import { type Plan, reporting, saying, type Wait, type Write } from '../plan.ts';
 import { toCopyChange, toUpdatedCopy } from '../policy-copies.ts';
 import { clusterWords } from '../protect/namespace-policy.ts';
 import { awaitClusterPolicy, UNDONE_REMEDY } from '../waits.ts';
 import { isControllerDown } from '../../cluster/components.ts';
+import { listCopies } from '../../cluster/policy-lookup.ts';
 import { withoutFutileWaits } from './break-glass.ts';
 import { findRemainingDenials } from './remaining-denials.ts';
 import { describeCopyPermission, type MonitorRequest, toOpening } from './temporary-monitor.ts';

@@ -32,9 +32,9 @@ import { awaitClusterPolicy, createControllerTimeout } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { toUpdatedCopy } from '../policy-copies.ts';
 import { findRemainingDenials } from './remaining-denials.ts';
-import { listPolicies, listCopies } from '../../model/protection-facts.ts';
 import { withMarkForPause } from '../protect/privileged-refusal.ts';
 import type { ClusterReader } from '../../cluster/cluster-reader.ts';
+import { listCopies, listPolicies } from '../../cluster/policy-lookup.ts';
 
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
 const CONFIRMATION_MS = 30_000;

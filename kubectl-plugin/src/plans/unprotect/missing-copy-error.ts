@@ -6,9 +6,9 @@ import { plugin } from '../../base/command.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { ignoreForbidden } from '../../cluster/objects.ts';
+import { listPolicies } from '../../cluster/policy-lookup.ts';
 import { policyName } from '../../cluster/resource-names.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { listPolicies } from '../../model/protection-facts.ts';
 import { findMissingCopies } from './missing-copies.ts';
 import type { MonitorRequest } from './temporary-monitor.ts';
 

@@ -21,9 +21,9 @@ import {
   storedManagerOf,
   withSpec,
 } from '../../cluster/objects.ts';
+import { listPolicies } from '../../cluster/policy-lookup.ts';
 import { named } from '../../output/named.ts';
 import { readNamespace } from '../../model/namespace-reader.ts';
-import { listPolicies } from '../../model/protection-facts.ts';
 import { describeLost, findLost } from '../rules/lost-violations.ts';
 import { clusterWords, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
 import { CONTINUE, type Plan, reporting, saying, type PlanStep, tryingAll, type Write } from '../plan.ts';

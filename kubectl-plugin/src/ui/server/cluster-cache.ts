@@ -11,17 +11,19 @@ import { toContainerEvents } from '@runtime-enforcer/api/status/workloads/pod-co
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { Printer } from '../../base/line.ts';
 import type { Event } from '../../base/kube-types.ts';
+import { toAgentFacts } from '../../cluster/agent-standings.ts';
 import { MUTATING_WEBHOOKS, PRODUCT_SELECTOR, toComponents } from '../../cluster/components.ts';
 import {
   CLUSTER_POLICIES,
   clusterPolicyOf,
+  isParsed,
+  orError,
   PODS,
   POLICIES,
   policyOrOutlineOf,
   proposalOf,
   PROPOSALS,
 } from '../../cluster/objects.ts';
-import { isParsed, orError, toAgentFacts } from '../../model/protection-facts.ts';
 import { toWorkloadObject, workloadSelector } from '../../model/workload-object.ts';
 import { WORKLOADS } from '../../cluster/workloads.ts';
 import { type NamespaceModel, toNamespaceModel } from './namespace-model.ts';

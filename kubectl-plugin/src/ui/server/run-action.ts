@@ -56,7 +56,7 @@ import { reviewPermission } from './permissions.ts';
 import { describeFindings } from './proposal-view.ts';
 
 import { clusterNow } from '../../base/cluster-clock.ts';
-import { listPolicies } from '../../model/protection-facts.ts';
+import { listPolicies } from '../../cluster/policy-lookup.ts';
 
 interface ActionTarget {
   readonly client: ApiClient;

@@ -11,7 +11,6 @@ import { READINESS_VALUES } from '../../forecast/readiness-report.ts';
 import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../views/words.ts';
 import type { RunningAction } from './actions.ts';
 import type { ClusterSnapshot } from './cluster-cache.ts';
-import { isParsed } from '../../model/protection-facts.ts';
 import {
   foldCopies,
   listClusterExceptions,
@@ -26,7 +25,7 @@ import { findNextProposal, toProposalsView, toProposalView } from './proposal-vi
 import type { Route } from './route.ts';
 import { selectWorst } from './violation-groups.ts';
 import { countViolations, reportingOf, toViolationPage, toViolationsView } from './violation-view.ts';
-import type { ObjectRef } from '../../cluster/objects.ts';
+import { isParsed, type ObjectRef } from '../../cluster/objects.ts';
 import { formatCsv } from '../../output/csv.ts';
 import { CSV_COLUMNS } from '../../forecast/listed-workload.ts';
 import { STATES } from '../../model/workload-row.ts';
