@@ -141,7 +141,7 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
         ...ENTRIES.options,
       ],
       examples: [['proposal allow deploy-web nginx /usr/bin/ps', 'Add an executable that learning missed']],
-      load: async () => (await import('../commands/proposal-allow.ts')).allowInProposal,
+      load: async () => (await import('../commands/entries.ts')).createProposalCommand('allow'),
     },
     {
       name: 'deny',

@@ -185,10 +185,9 @@ interface ExemptNamespaces {
  */
 export async function findExemptNamespaces(client: ApiClient): Promise<ExemptNamespaces> {
   const pods = (await findComponents(client).catch(ignoreForbidden))?.controller ?? [];
-  const lists = pods.map(({ spec }) => {
-    const args = (spec?.containers ?? []).flatMap((container) => container.args ?? []);
-    return args.flatMap((arg) => /^--exempt-namespaces=(.+)/.exec(arg)?.[1]?.split(',') ?? []);
-  });
+  const lists = pods.map((pod) =>
+    argsOf(pod).flatMap((arg) => /^--exempt-namespaces=(.+)/.exec(arg)?.[1]?.split(',') ?? []),
+  );
   const byAny = [...new Set(lists.flat())];
   return { byAll: byAny.filter((name) => lists.every((list) => list.includes(name))), byAny };
 }
@@ -198,9 +197,12 @@ export async function hasAgentArgument(client: ApiClient, argument: string): Pro
   const pods = ((await findComponents(client).catch(ignoreForbidden))?.agent ?? []).filter(
     (pod) => !isFinished(pod),
   );
-  const hasArgument = ({ spec }: Pod) =>
-    spec?.containers.some(({ args }) => args?.includes(argument)) === true;
-  return pods.length > 0 && pods.every(hasArgument);
+  return pods.length > 0 && pods.every((pod) => argsOf(pod).includes(argument));
+}
+
+/** Returns the command-line arguments of all containers of a pod. */
+export function argsOf(pod: Pod | undefined): readonly string[] {
+  return (pod?.spec?.containers ?? []).flatMap(({ args }) => args ?? []);
 }
 
 export async function fetchServerVersion(client: ApiClient): Promise<string> {

@@ -298,15 +298,6 @@ export function isNamespaced(policy: WorkloadPolicy | ClusterWorkloadPolicy): po
   return 'namespace' in policy.metadata;
 }
 
-/** Returns the error that says why a policy's spec could not be parsed, or undefined if it was parsed. */
-export function specErrorOf({
-  unreadable,
-}: {
-  readonly unreadable?: { readonly cause: string };
-}): PluginError | undefined {
-  return unreadable && new PluginError(unreadable.cause, UNREADABLE_REMEDY);
-}
-
 /** Returns a change that sets the mode of a policy or a cluster policy. */
 export function toMode(mode: PolicyMode): Change {
   return (policy) => (recordOf(policy['spec'])['mode'] === mode ? undefined : withSpec(policy, { mode }));
@@ -396,6 +387,12 @@ export function isMissingKind(error: unknown): boolean {
   return error instanceof ApiError && error.code === 404 && !error.serverMessage.includes('"');
 }
 
+/** Turns the error for a CRD that is not installed into an empty list, and rethrows every other error. */
+export function ignoreMissingKind(error: unknown): readonly Stored[] {
+  if (isMissingKind(error)) return [];
+  throw error;
+}
+
 function readable<T extends { readonly status?: unknown }>(
   object: KubeObject,
   parse: (input: unknown) => Parsed<T>,
@@ -452,6 +449,15 @@ export function orError<Value>(parse: (object: KubeObject) => Value): (object: K
 
 export function isParsed<Value>(value: Value | Error): value is Value {
   return !(value instanceof Error);
+}
+
+/** Returns the error that says why a policy's spec could not be parsed, or undefined if it was parsed. */
+function specErrorOf({
+  unreadable,
+}: {
+  readonly unreadable?: { readonly cause: string };
+}): PluginError | undefined {
+  return unreadable && new PluginError(unreadable.cause, UNREADABLE_REMEDY);
 }
 
 /** Collects the errors of those parsed objects whose spec or status could not be read. */

@@ -126,14 +126,3 @@ export function namespaceOf(
     'remove the namespace from the file, or leave out --namespace',
   );
 }
-
-/** Switches the connection to the namespace of a policy file. Throws like {@link namespaceOf}. */
-export function connectionFor(
-  given: FilePolicy | undefined,
-  flags: KubeFlags,
-  connection: Connection,
-): Connection {
-  return given === undefined
-    ? connection
-    : { ...connection, namespace: namespaceOf(given, flags, connection) };
-}

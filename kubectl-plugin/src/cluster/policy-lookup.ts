@@ -8,12 +8,14 @@ import { prose } from '../base/prose.ts';
 import { plugin } from '../base/command.ts';
 import { uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 import { inNamespace, named, shortList } from '../output/named.ts';
 import type { Connection } from './connection.ts';
 import {
   CLUSTER_POLICIES,
   findObject,
   ignoreForbidden,
+  isMissingKind,
   listObjects,
   notFound,
   POLICIES,
@@ -130,4 +132,31 @@ export async function listNeighbours(
   policy: WorkloadPolicy,
 ): Promise<readonly WorkloadPolicy[]> {
   return (await listPolicies(client, policy.metadata.namespace).catch(ignoreForbidden)) ?? [policy];
+}
+
+/** Lists the WorkloadPolicies of a namespace, or of all if it is undefined, without the copies of cluster policies. */
+export async function listOwnPolicies(
+  client: ApiClient,
+  namespace: string | undefined,
+): Promise<readonly KubeObject[]> {
+  const objects = await listObjects(client, POLICIES, namespace, `!${CLUSTER_POLICY_LABEL}`);
+  return objects.map((object) => ({ ...object, kind: POLICIES.kind }));
+}
+
+export async function listClusterPolicies(client: ApiClient): Promise<readonly KubeObject[]> {
+  const objects = await listObjects(client, CLUSTER_POLICIES, undefined);
+  return objects.map((object) => ({ ...object, kind: CLUSTER_POLICIES.kind }));
+}
+
+/**
+ * Lists the cluster policies and the WorkloadPolicies of all namespaces, without the copies of cluster policies. If the
+ * user may not list cluster policies, it warns and leaves them out.
+ */
+export async function listAllPolicies(client: ApiClient, { note }: Terminal): Promise<readonly KubeObject[]> {
+  const clusterWide = await listClusterPolicies(client).catch((error: unknown) =>
+    isMissingKind(error) ? [] : ignoreForbidden(error),
+  );
+  if (clusterWide === undefined)
+    note('warning: you may not list cluster policies, so the cluster policies are left out');
+  return [...(clusterWide ?? []), ...(await listOwnPolicies(client, undefined))];
 }

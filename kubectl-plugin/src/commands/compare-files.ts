@@ -23,7 +23,6 @@ import { PluginError } from '../base/plugin-error.ts';
 import { type Terminal, type Warning, writeNote } from '../base/terminal.ts';
 import { toHandoverCommand } from '../cluster/applied-fields.ts';
 import type { CommandContext } from '../cluster/command-context.ts';
-import { listAllPolicies, listClusterPolicies, listOwnPolicies } from '../cluster/exported-policies.ts';
 import { clusterPolicyOf, clusterPolicyOrOutlineOf, policyOf } from '../cluster/objects.ts';
 import { isClusterPolicy, isMeantAsPolicy, namespaceOf } from '../cluster/policy-file.ts';
 import { describeHeldFields, findHeldFields } from '../cluster/second-owners.ts';
@@ -34,6 +33,7 @@ import {
   readStoredExceptions,
   storedExceptionsOf,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { listAllPolicies, listClusterPolicies, listOwnPolicies } from '../cluster/policy-lookup.ts';
 import { previewClusterFileDenials, previewFileDenials } from '../plans/protect/file-denials.ts';
 import { diffTemporaryExceptions } from '../rules/applied-exceptions.ts';
 

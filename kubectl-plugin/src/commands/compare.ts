@@ -17,7 +17,7 @@ import { UsageError } from '../base/plugin-error.ts';
 import { type Terminal, writeNote } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { getProposal, policyOf } from '../cluster/objects.ts';
-import { connectionFor, isClusterPolicy, isMeantAsPolicy, policyFromFile } from '../cluster/policy-file.ts';
+import { isClusterPolicy, isMeantAsPolicy, namespaceOf, policyFromFile } from '../cluster/policy-file.ts';
 import { isClusterPolicyOperand, policyName, proposalName } from '../cluster/resource-names.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, parseOutputFormat, printData } from '../output/print.ts';
@@ -43,7 +43,8 @@ export const diffPolicy: RunCommand = async (context, [operand = '', other], opt
   if (file !== undefined && (await namesClusterPolicy(file, operand)))
     return await diffFiles(context, { path: file, format, isWholeCluster, only: name });
   const given = file === undefined ? undefined : await policyFromFile(file, terminal, name);
-  const connection = connectionFor(given, flags, await connect());
+  const own = await connect();
+  const connection = given === undefined ? own : { ...own, namespace: namespaceOf(given, flags, own) };
   const stored = await findPolicy(connection, operand);
   const policy = policyOf(stored);
   const names = { from: `wp/${name}`, to: file ?? `wpp/${other ?? name}` };

@@ -19,6 +19,7 @@ import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
 import { parseEnd, toTimestamp } from '../base/duration.ts';
 import { resolveWorkloadOption } from '../model/workload-names.ts';
+import { parseChosenCommands, planChosenCommands } from '../plans/proposals/proposal-commands.ts';
 
 /**
  * The boolean options that cannot be used when `policy allow --from-violations` acts on a whole namespace or cluster.
@@ -112,12 +113,19 @@ export const set: RunCommand = async (context, operands, options) => {
   return await run(context, operands, options);
 };
 
-/** Creates the command `proposal allow` or `proposal deny`, which adds programs to a proposal or removes them. */
+/**
+ * Creates the command `proposal allow` or `proposal deny`, which adds programs to a proposal or removes them. With
+ * `--command`, `proposal allow` instead replaces the commands (lists of arguments) that were learned for one program.
+ */
 export function createProposalCommand(verb: 'allow' | 'deny'): RunCommand {
   return createWriteCommand(
     EDITING,
     async ({ connect }, [operand = '', container = '', ...texts], options) => {
       const entries = parseEntries(texts, options.flag('pattern') ? 'patterns' : 'paths');
+      if (options.texts('command').length > 0) {
+        const choice = parseChosenCommands(container, entries, options.texts('command'));
+        return await planChosenCommands(await connect(), proposalName(operand), choice);
+      }
       const edit = { verb, name: proposalName(operand), container, entries };
       return await planProposalEdit(await connect(), edit);
     },

@@ -6,7 +6,6 @@ import { SWITCHES } from '@runtime-enforcer/api/resources/rule-settings';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 import { formatRelative } from '../base/duration.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
-import { listClusterPolicies } from '../cluster/exported-policies.ts';
 import {
   clusterPolicyOrOutlineOf,
   ignoreForbidden,
@@ -14,6 +13,7 @@ import {
   policyOrOutlineOf,
   POLICIES,
 } from '../cluster/objects.ts';
+import { listClusterPolicies } from '../cluster/policy-lookup.ts';
 import { inNamespace } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';

@@ -22,7 +22,6 @@ import { type Note, type Terminal, writeNote } from '../base/terminal.ts';
 import { describeApplyLimit } from '../cluster/applied-fields.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { listAllPolicies, listOwnPolicies } from '../cluster/exported-policies.ts';
 import { findTool, withoutTracking } from '../cluster/git-managers.ts';
 import {
   CLUSTER_POLICIES,
@@ -32,6 +31,7 @@ import {
   proposalOf,
   PROPOSALS,
 } from '../cluster/objects.ts';
+import { listAllPolicies, listOwnPolicies } from '../cluster/policy-lookup.ts';
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { listPodSpecs, type PodSpecOf } from '../model/namespace-reader.ts';
 import { counted, named } from '../output/named.ts';

@@ -78,29 +78,20 @@ export const unprotectNamespaces: RunCommand = async (context, operands, options
   const names = [...new Set(operands.map(namespaceName))];
   requireUnit(options.text('for'), '--for');
   const opening = readMonitorRequest(options);
-  if (opening !== undefined) {
-    return await createWriteCommand(PROTECTING, async ({ connect }) => {
-      const connection = await connect();
-      const places = await Promise.all(
-        names.map(async (namespace) => ({
-          namespace,
-          policies: await listPolicies(connection.reader, namespace),
-        })),
-      );
-      const plan = await planTemporaryMonitor(
-        connection,
-        await withMissingCopies(connection, places),
-        opening,
-        ['namespace', ...names],
-      );
-      return await withoutFutileWaits(connection.reader, plan);
-    })(context, operands, options);
-  }
-  const waits = relaxedModeOf(options) !== undefined;
+  const waits = opening !== undefined || relaxedModeOf(options) !== undefined;
   return await createWriteCommand({ ...PROTECTING, waits }, async ({ connect }) => {
     const connection = await connect();
+    const { reader } = connection;
     if (!waits) return await planNamespaceRelease(connection, names);
-    return await withoutFutileWaits(connection.reader, await planNamespaceMonitoring(connection, names));
+    if (opening === undefined)
+      return await withoutFutileWaits(reader, await planNamespaceMonitoring(connection, names));
+    const listed = names.map(async (namespace) => ({
+      namespace,
+      policies: await listPolicies(reader, namespace),
+    }));
+    const places = await withMissingCopies(connection, await Promise.all(listed));
+    const plan = await planTemporaryMonitor(connection, places, opening, ['namespace', ...names]);
+    return await withoutFutileWaits(reader, plan);
   })(context, operands, options);
 };
 

@@ -18,6 +18,7 @@ import {
   type Stored,
   type Workload as StoredWorkload,
 } from '../base/kube-types.ts';
+import { argsOf } from '../cluster/components.ts';
 import type { LeftoverExceptions } from '../model/deleted-namespaces.ts';
 import type { Restart } from '../model/restart.ts';
 import type { WorkloadRow } from '../model/workload-row.ts';
@@ -210,9 +211,7 @@ export function statusesOf({ status }: Pod) {
 /** Returns the value of a command-line flag of the controller, read from the arguments of its pod. */
 export function controllerFlag({ controllers }: ClusterFacts, name: string): string | undefined {
   const prefix = `--${name}=`;
-  const [controller] = itemsOf(controllers);
-  return (controller?.spec?.containers ?? [])
-    .flatMap(({ args }) => args ?? [])
+  return argsOf(itemsOf(controllers)[0])
     .find((arg) => arg.startsWith(prefix) && arg !== prefix)
     ?.slice(prefix.length);
 }

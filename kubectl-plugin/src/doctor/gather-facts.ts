@@ -25,6 +25,7 @@ import {
 } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
+  ignoreMissingKind,
   isMissingKind,
   listObjects,
   NODES,
@@ -272,15 +273,6 @@ async function tryWebhook(client: ApiClient, controllers: readonly Pod[]): Promi
     if (cause === undefined) throw error;
     return cause.replace(/^failed to call webhook: Post \S+ /, '');
   }
-}
-
-/**
- * Returns an empty list if a list request failed because the CRD is not installed, and rethrows any other error. The
- * missing CRD is reported separately, by `checkCustomResources`.
- */
-export function ignoreMissingKind(error: unknown): readonly KubeObject[] {
-  if (isMissingKind(error)) return [];
-  throw error;
 }
 
 async function known<T>(request: Promise<T>): Promise<Known<T>> {

@@ -6,15 +6,14 @@ import { kubectl } from '../base/command.ts';
 import { labelsOf, recordOf } from '../base/kube-types.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import {
+  anyPolicyOf,
   CLUSTER_POLICIES,
-  clusterPolicyOrOutlineOf,
+  ignoreMissingKind,
   listObjects,
   POLICIES,
-  policyOrOutlineOf,
   PROPOSALS,
 } from '../cluster/objects.ts';
 import type { Finding } from './facts.ts';
-import { ignoreMissingKind } from './gather-facts.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';
 
 /**
@@ -66,8 +65,7 @@ export async function checkRollback(client: ApiClient, fields: readonly NewField
 function findUnreadable(object: KubeObject): Finding | undefined {
   const { kind = '' } = object;
   if (kind === PROPOSALS.kind) return undefined;
-  const { unreadable } =
-    kind === POLICIES.kind ? policyOrOutlineOf(object) : clusterPolicyOrOutlineOf(object);
+  const { unreadable } = anyPolicyOf(object);
   if (unreadable === undefined) return undefined;
   return {
     check: 'rollback',

@@ -8,7 +8,7 @@ import { prose, type Prose } from '../base/prose.ts';
 import { AGENT_PLUGIN, pluginRequirement } from './required-plugins.ts';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { labelsOf, type Node, type Pod, textsOf } from '../base/kube-types.ts';
-import { nodeOf } from '../cluster/components.ts';
+import { argsOf, nodeOf } from '../cluster/components.ts';
 import { counted } from '../output/named.ts';
 import { aboutNode, type ClusterFacts, controllerFlag, type Finding, itemsOf, nameNodes } from './facts.ts';
 import { findStuckNodes } from './handover.ts';
@@ -128,8 +128,7 @@ function adviseOnEarlyStarts(facts: ClusterFacts): readonly string[] {
       : `. That does not apply to ${counted(early.length, 'pod')} that a node may need before its agent can start`;
   const required = `Pods wait for the agent if NRI's validator is enabled in the container runtime, which "doctor --nodes" checks${essential}`;
   if (isRequired && taint === undefined) return [`New and rebooted nodes: ${required}.`];
-  const containers = itemsOf(facts.controllers)[0]?.spec?.containers ?? [];
-  const waits = containers.some(({ args }) => args?.includes('--admission-wait-for-agent') === true);
+  const waits = argsOf(itemsOf(facts.controllers)[0]).includes('--admission-wait-for-agent');
   const unchecked = waits
     ? 'Protected pods wait up to three minutes for the agent. The pods of DaemonSets, and those of other schedulers than kube-scheduler, do not wait, and can run unchecked'
     : 'Pods can start before the agent, and then run unchecked';

@@ -1,7 +1,6 @@
 // Describes a workload for the check of readiness: its containers, its violations of one policy, and the workloads that
 // do the same work under other names, such as earlier Jobs.
 import { type ExceptionScope, exceptionsFor } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { namingOf } from '../evidence/narrow-scope.ts';
 import { repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isTruncatedName, type PodWorkload } from '@runtime-enforcer/api/resources/workload';
@@ -9,7 +8,8 @@ import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workloa
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { Pod } from '../base/kube-types.ts';
 import { containerNames, WORKLOADS } from '../cluster/workloads.ts';
-import { toWorkloadKey, type Workload } from '../model/workload.ts';
+import { Namespace } from '../model/namespace.ts';
+import type { Workload } from '../model/workload.ts';
 
 /** The name of a container and its image without a tag. The image is empty if it is not known. */
 export type ContainerImage = readonly [container: string, image: string];
@@ -43,19 +43,8 @@ export function toTraces(subject: Workload, records: readonly ViolationRecord[])
 
 /** Builds a stand-in for a workload that no longer exists, but is still named in an exception or in `lostEvidence`. */
 export function toAbsentTraces({ workload, image = '', container = '' }: ExceptionScope): WorkloadTraces {
-  const reference = workload ?? { kind: 'Job', name: '' };
-  return {
-    key: toWorkloadKey(reference),
-    workload: reference,
-    naming: namingOf(reference),
-    object: undefined,
-    owned: [],
-    pods: [],
-    proposal: undefined,
-    hasSpec: false,
-    records: [],
-    containers: [[container, image]],
-  };
+  const absent = new Namespace({ name: '' }).workload(workload ?? { kind: 'Job', name: '' });
+  return { ...toTraces(absent, []), containers: [[container, image]] };
 }
 
 /** Returns the exceptions of `spec` that apply to any container of the workload. */

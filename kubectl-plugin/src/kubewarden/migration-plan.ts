@@ -11,7 +11,7 @@ import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
   type Change,
-  isMissingKind,
+  ignoreMissingKind,
   type KindResource,
   listObjects,
   objectAt,
@@ -53,10 +53,7 @@ export async function readFacts(client: ApiClient, namespace: string | undefined
   const list = async (resource: Resource, selector?: string) =>
     await listObjects(client, resource, namespace, selector);
   const listOld = async (resource: Resource) => {
-    const objects = await list({ ...resource, group: OLD_GROUP }).catch((error: unknown) => {
-      if (isMissingKind(error)) return [];
-      throw error;
-    });
+    const objects = await list({ ...resource, group: OLD_GROUP }).catch(ignoreMissingKind);
     return objects.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   };
   const [oldPolicies, oldProposals, policies, proposals, unbound, ...workloads] = await Promise.all([
