@@ -186,7 +186,6 @@ export class KeptLog<T> implements CumulativeLog<T> {
     for (const [key, entry] of this.#newest) if (entry.ended) this.#endedKeys.add(key);
   }
 
-  /** Returns the latest value of a key. */
   get sequence(): number {
     return this.#sequence;
   }
@@ -294,6 +293,7 @@ export class KeptLog<T> implements CumulativeLog<T> {
     return () => this.#listeners.delete(listener);
   }
 
+  /** Returns the latest value of a key. */
   get(key: string): T | undefined {
     return this.#newest.get(key)?.value;
   }
