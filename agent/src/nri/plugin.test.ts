@@ -289,6 +289,21 @@ describe('the connection', () => {
     expect(logged.join()).not.toContain('containerd');
   });
 
+  it('is reopened if a runtime with NRI before 0.7 sends no list, because that runtime has given up', async () => {
+    const runtime = await startRuntime({ name: 'containerd', version: 'v1.7.24', sendsNoTimeout: true });
+    let unsynchronized = 0;
+    const { plugin, logged } = createPlugin({ unsynchronized: () => unsynchronized++ });
+    vi.useFakeTimers({ toFake: TIMERS });
+    const started = plugin.start();
+    await (await runtime.accept()).configure();
+    await vi.advanceTimersByTimeAsync(30_000);
+    vi.useRealTimers();
+    await expect.poll(() => unsynchronized).toBe(1);
+    await Promise.all([runtime.serve(), started]);
+    expect(logged.join()).toContain('containerd before 1.7.26');
+    expect(logged.join()).not.toContain('is stopping');
+  });
+
   it.each([
     { name: 'containerd', version: 'v1.7.25', isBlamed: true },
     { name: 'containerd', version: '1.7.24~ds1', isBlamed: true },

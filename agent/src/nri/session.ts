@@ -42,7 +42,7 @@ import { TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
 
 /**
  * How often the agent warns while it waits for the last part of Synchronize. That can take long, because a runtime
- * registers one plugin at a time and first waits for the containers that are stopping. The agent never gives up,
+ * registers one plugin at a time and first waits for the containers that are stopping. The agent keeps waiting,
  * because a new connection would lose its place, and queue behind the next stop.
  *
  * The repeated warning also reveals a deadlock of containerd. Version 2.1 can deadlock if the agent connects while
@@ -61,7 +61,7 @@ const WAITS_FOR_STOP =
   'the container runtime did not finish Synchronize yet, probably because a container of this node is stopping; ' +
   'no pod can start on the node until that container has stopped, which can take the whole grace period of its pod';
 const LIST_TOO_LARGE =
-  'the container runtime closed the connection before it sent its containers; if that keeps happening, update it, ' +
+  'the connection ended before the container runtime sent its containers; if that keeps happening, update it, ' +
   'because containerd before 1.7.26 cannot send the containers of a full node';
 
 const EMPTY = new Uint8Array();
@@ -116,7 +116,7 @@ export class NriSession {
         log.warn({ reason }, 'the container runtime sent a malformed NRI frame');
       },
     });
-    this.#handshakeTimer = setInterval(() => log.warn({}, WAITS_FOR_STOP), HANDSHAKE_WARNING_MS);
+    this.#handshakeTimer = setInterval(() => this.#onListLate(), HANDSHAKE_WARNING_MS);
     this.#register();
     this.ended = this.#connection.closed.finally(() => clearInterval(this.#handshakeTimer));
   }
@@ -138,6 +138,14 @@ export class NriSession {
   explainMissingList(): string | undefined {
     if (this.#synchronized !== undefined) return undefined;
     return isLimitedToSmallLists(this.#runtime) ? LIST_TOO_LARGE : undefined;
+  }
+
+  #onListLate(): void {
+    // Before NRI 0.7, a registration never waits for a stopping container. But if such a runtime fails to send its list,
+    // it leaves the connection open and does not try again, so only a new connection can get the list.
+    const hasGivenUp = this.#runtime.name !== '' && this.#runtime.survivesBrokenPlugin !== true;
+    if (hasGivenUp) this.close(new Error('the container runtime failed to send its containers'));
+    else this.#log.warn({}, WAITS_FOR_STOP);
   }
 
   #register(): void {
