@@ -112,7 +112,7 @@ it('resets the namespace for an edit that no controller has seen', async () => {
   await cluster.controller.start();
   await cluster.advance('90s');
   expect(await cluster.run(ROUND.replace('cluster', 'namespace shop'))).toContain(
-    'shop/web: its pods started before the current rules applied',
+    'shop/web: the rules for the namespace became stricter',
   );
 });
 

@@ -1,5 +1,5 @@
-// Computes `status.rulesSince` and the entries of `status.lostEvidence` for an edit that makes a policy stricter. Execs that the earlier rules
-// allowed were never reported, so the status cannot show whether the new rules would deny them.
+// Computes `status.rulesSince` and the entries of `status.lostEvidence` for an edit that makes a policy stricter. Execs
+// that the earlier rules allowed were never reported, so the status cannot show whether the new rules would deny them.
 import type { Steps } from '../../base/steps.ts';
 import { findHidingRules, findNarrowedScopes, type NarrowedScope } from '../../policy/changes/narrowing.ts';
 import { exceptionKey, listExceptionKeys } from '../../policy/exceptions/exceptions.ts';
@@ -42,7 +42,10 @@ export function* restartsMonitoring(
   after: WorkloadPolicySpec,
 ): Steps<boolean> {
   const isForAll = after.binding.allPods === true;
-  if (before === undefined || (isForAll && before.binding.allPods !== true)) return true;
+  // An unknown edit may only have changed the mode or an exception. A policy for all pods records that doubt in
+  // `status.lostEvidence`, which delays readiness but, unlike `rulesSince`, makes no command fail.
+  if (before === undefined) return !isForAll;
+  if (isForAll && before.binding.allPods !== true) return true;
   const scopes = yield* findNarrowedScopes(before, after);
   return scopes.some(
     ({ workload, image, container }) => !isForAll || (workload ?? image ?? container) === undefined,
