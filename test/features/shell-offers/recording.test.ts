@@ -57,6 +57,18 @@ it('texts for which the agent has no room are counted, and named before the adop
   );
 });
 
+it('warns once of a shell that started before its command was recorded', async () => {
+  const { cluster, web } = await startTrial(1);
+  web.exec(SHELL, shell('uptime'));
+  await cluster.untilQuiet();
+  await cluster.tryRun('policy allow cluster-policy-trial --from-violations --wait');
+  await cluster.untilQuiet();
+  const warnings = (await cluster.run(ADOPT)).match(/^warning: .*not recorded.*/gm);
+  expect(warnings).toEqual([
+    expect.stringContaining('a shell was started, but its command was not recorded'),
+  ]);
+});
+
 it('a learned policy runs the next file, and gives no shell to the program that gets its name', async () => {
   const cluster = await startCluster({ learning: true, agentFlags: ['--learn-commands'] });
   const web = await cluster.deploy('web');

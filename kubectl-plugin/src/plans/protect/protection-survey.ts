@@ -214,11 +214,21 @@ export async function previewSurvey(
     ),
     ...(await previewFirstStarts(client, switched)),
     ...previewRecordings(survey),
-    ...warnOfDenials(targets.flatMap(forecastTarget)),
+    ...warnOfDenials(withoutReportedDoubts(targets.flatMap(forecastTarget), judged)),
     ...offerRound(survey, scope),
   ];
   const asks = untried !== undefined || monitored.size > 0 || losses.length > 0;
   return { notes, question: asks ? CONTINUE : undefined };
+}
+
+/** Leaves out the incomplete violations of the workloads for which the preview already warns of missing records. */
+function withoutReportedDoubts(denials: readonly Denial[], judged: readonly PreviewedWorkload[]): Denial[] {
+  const reported = new Set<object>(
+    judged
+      .filter(({ obstacle }) => obstacle?.cause === 'lostEvidence' || obstacle?.cause === 'unknownCommand')
+      .flatMap(({ records }) => records),
+  );
+  return denials.filter(({ certainty, exec }) => certainty !== 'unrecorded' || !reported.has(exec));
 }
 
 function previewRecordings({ writes, waiting }: Survey): Note[] {
