@@ -1,9 +1,10 @@
 // A command that is known to stop a workload or a node changes nothing and fails, unless the user insists.
 import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
 import { RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
+import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { describe, expect, it } from 'vitest';
-import { CLUSTER_POLICIES } from '../../kubectl-plugin/src/cluster/objects.ts';
+import { CLUSTER_POLICIES, POLICIES } from '../../kubectl-plugin/src/cluster/objects.ts';
 import type { Action } from '../../kubectl-plugin/src/ui/server/actions.ts';
 import { runAction } from '../../kubectl-plugin/src/ui/server/run-action.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
@@ -163,7 +164,7 @@ describe.each(['cluster', 'namespace shop'])('"protect %s --mode protect"', (sco
   }
 
   async function startCalico(privileged = true) {
-    const cluster = await startCluster();
+    const cluster = await startCluster({ learning: true });
     await monitor(cluster, scope);
     const livenessProbe = { exec: { command: ['/bin/calico-node'] } };
     const containers = [
@@ -245,6 +246,20 @@ describe.each(['cluster', 'namespace shop'])('"protect %s --mode protect"', (sco
     await expect(cluster.run(PROTECT)).rejects.toThrow('DaemonSet shop/calico-node (/bin/calico-node)');
   });
 
+  it('is not refused for a kubectl exec that resembles the probe of a privileged DaemonSet', async () => {
+    const { cluster, calico } = await startCalico();
+    await cluster.run("policy set only-images '*' unlistedCommands=Deny --wait");
+    await cluster.untilQuiet();
+    await calico.rollOut();
+    for (const path of ['/tmp/busybox', '/tmp/calico-node'])
+      calico.exec(path, { fileState: 'Created', caller: RUNTIME });
+    calico.exec('/bin/calico-node', { caller: RUNTIME, command: ['calico-node', '-show-status'] });
+    await cluster.untilQuiet();
+    const preview = await cluster.run(`${PROTECT} --dry-run`);
+    expect(preview).toMatch(/will deny the following[^]*\/tmp\/busybox/);
+    expect(preview).not.toContain('programs of these privileged');
+  });
+
   it.each([
     ['kubectl exec in a privileged DaemonSet', true, { caller: RUNTIME }],
     ['a DaemonSet that is not privileged', false, {}],
@@ -254,6 +269,52 @@ describe.each(['cluster', 'namespace shop'])('"protect %s --mode protect"', (sco
     await cluster.untilQuiet();
     expect(await cluster.run(PROTECT)).toContain(SCRIPT[0]);
   });
+});
+
+describe("a namespace's policy that forbids an entrypoint", () => {
+  const PROTECT = 'protect namespace shop --mode protect --yes';
+  const REFUSAL = 'could never start again: /data/start';
+
+  async function startDatabase() {
+    const cluster = await startCluster();
+    await monitor(cluster, 'namespace shop');
+    await cluster.run("policy set only-images '*' denied+=/data/start --wait");
+    const containers = [{ name: 'app', image: 'postgres:17', command: ['/data/start'] }];
+    const db = await cluster.deploy('db', { containers });
+    await cluster.untilQuiet();
+    return { cluster, db };
+  }
+
+  it('is protected again after a pause that left no annotation, unless it has become stricter', async () => {
+    const { cluster, db } = await startDatabase();
+    await cluster.run(`${PROTECT} --enforce-entrypoints shop`);
+    expect(db.exec('/tmp/job', { fileState: 'Created' })).toBe('denied');
+    const path = objectPath({ resource: POLICIES, namespace: 'shop', name: 'only-images' });
+    const body = { spec: { mode: 'monitor' } };
+    await cluster.request({ method: 'PATCH', path, patchType: 'application/merge-patch+json', body });
+    await cluster.untilQuiet();
+    const preview = await cluster.run(`${PROTECT} --dry-run`);
+    expect(preview).toContain('the next pod cannot start');
+    expect(preview).not.toContain(REFUSAL);
+
+    await cluster.run("policy set only-images '*' denied+=/usr/bin/apt");
+    await cluster.untilQuiet();
+    await expect(cluster.run(PROTECT)).rejects.toThrow(REFUSAL);
+  });
+
+  it.each(['workloadpolicyproposals', 'workloadpolicies'])(
+    'is switched after the workload is deleted, by a user who may not list %s',
+    async (plural) => {
+      const { cluster, db } = await startDatabase();
+      cluster.api.intercept = (_moment, { path }) => {
+        if (path.endsWith(`/shop/${plural}`)) throw new ApiError(path, 403, { reason: 'Forbidden' });
+      };
+      await expect(cluster.run('policy protect only-images')).rejects.toThrow(REFUSAL);
+      await db.delete();
+      await cluster.untilQuiet();
+      await cluster.run('policy protect only-images');
+    },
+  );
 });
 
 describe('a cluster policy beside a privileged DaemonSet', () => {
@@ -341,6 +402,23 @@ describe('a cluster policy beside a privileged DaemonSet', () => {
     await expect(cluster.run(PROTECT)).rejects.toThrow(REFUSAL);
     await calico.rollOut();
     await cluster.run(PROTECT);
+  });
+
+  it('is enforced after a monitored start and an exception that the controller did not see being added', async () => {
+    const { cluster, calico } = await startCalico();
+    await monitor(cluster);
+    await calico.rollOut();
+    await cluster.untilQuiet();
+    await cluster.controller.stop();
+    const path = objectPath({ resource: POLICIES, namespace: 'calico-system', name: 'cluster-policy' });
+    const body = {
+      spec: { exceptions: [{ workload: { kind: 'Deployment', name: 'web' }, mode: 'monitor' }] },
+    };
+    cluster.api.webhooks = [];
+    await cluster.request({ method: 'PATCH', path, patchType: 'application/merge-patch+json', body });
+    await cluster.controller.start();
+    await cluster.untilQuiet();
+    await cluster.run('protect cluster --mode protect');
   });
 
   it('is enforced if the DaemonSet has an exception', async () => {

@@ -235,12 +235,20 @@ function checkInferred(
 ): Violation | undefined {
   const { source, exec } = known;
   const forbids = (each: AppliedPolicy) => findViolation(known, each.policy, each.rules) !== undefined;
+  const stored = earlier.find((each) => each.policy.metadata.name === policy.metadata.name);
   if (source === 'entrypoint') {
-    const stored = earlier.find((each) => each.policy.metadata.name === policy.metadata.name);
     if (stored !== undefined && !forbids(stored)) return violation;
     // The path may be a symbolic link, of which an allow-list has only the target. So unless the change takes its
     // permission away, the guess is worth a warning only if the list `denied` matches it.
     return violation.reason === 'Denied' ? { ...violation, certainty: 'unrecorded' } : undefined;
+  }
+  // Another policy's violation may lack a fact, such as whether the file is from the image. If `policy` already had its
+  // rules when the exec last ran, then it has a violation of its own, or it allows the exec.
+  if (source === 'violation' && violation.certainty === 'unrecorded' && !isOwnViolation(known, policy)) {
+    const wasChecked = stored !== undefined && forbids(stored);
+    return wasChecked && Date.parse(exec.lastObservedTimestamp) > rulesSinceOf(stored.policy)
+      ? undefined
+      : violation;
   }
   // A multi-call program such as busybox may have run as a harmless tool and not as a shell. If it last ran under
   // rules that forbid that shell, a shell would have caused a violation.
@@ -303,8 +311,7 @@ function findRole(namespace: Namespace, workload: Workload, known: KnownExec): D
         ({ name, image = '' }) =>
           name === exec.containerName && (!isAcknowledged || isOfImage(image, exec.image ?? image)),
       );
-    const isUnread = namespace.pods === undefined || namespace.forbidden.length > 0;
-    const isHidden = isUnread && workload.allSpecs.length === 0;
+    const isHidden = namespace.areWorkloadsHidden && workload.allSpecs.length === 0;
     if (workload.isActive ? workload.specs.some(mayRepeat) : isHidden) return 'entrypoint';
   }
   const isEnteredOnlyBySessions = !findEntered(workload).has(exec.containerName);

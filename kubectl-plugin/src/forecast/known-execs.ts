@@ -152,7 +152,9 @@ function listLearned(workload: Workload): KnownExec[] {
     const isUndated = fileState === 'Volume' && initFile === undefined;
     const mount = isUndated ? mountOf(pod.spec, containerName, executablePath) : undefined;
     if (mount !== undefined) exec = withFilling(exec, findInitFilling(pod.spec, mount));
-    if (observations.get(pathKey(exec))?.origins.join() === 'exec') exec = { ...exec, origin: 'exec' };
+    const origins = observations.get(pathKey(exec))?.origins ?? [];
+    if (origins.length > 0 && origins.every((each) => each === 'exec' || each === 'probe'))
+      exec = { ...exec, origin: origins.includes('probe') ? 'probe' : 'exec' };
     execs.push(exec);
   }
   for (const container of proposal.spec.rulesByContainer.keys())

@@ -16,7 +16,7 @@ import { isFinished, type Pod } from '../base/kube-types.ts';
 import type { AgentFacts } from '../cluster/agent-standings.ts';
 import { errorsOf, isParsed, PROPOSALS } from '../cluster/objects.ts';
 import { findWorkloadOf, type PodOwners, toOwnerKey } from '../cluster/pod-owners.ts';
-import { containerNames } from '../cluster/workloads.ts';
+import { containerNames, WORKLOADS } from '../cluster/workloads.ts';
 import { findImageReason, type WorkloadContainer, type WorkloadOrigin } from '../evidence/narrow-scope.ts';
 import { assessPods, type PodAndState } from './pod-protection.ts';
 import { isPartOfOwner, toWorkloadKey, Workload, type WorkloadViolation } from './workload.ts';
@@ -70,6 +70,7 @@ export class Namespace {
   /** One error for each policy, proposal or status that cannot be parsed. */
   readonly unreadable: readonly Error[];
   readonly unreadableProposals: readonly Error[];
+  readonly #contents: NamespaceContents;
   readonly #objectsByKey: ReadonlyMap<string, WorkloadObject>;
   readonly #owners: PodOwners;
   #index: { byKey: ReadonlyMap<string, Workload>; keyOf: (record: RecordedWorkload) => string } | undefined;
@@ -77,6 +78,7 @@ export class Namespace {
 
   constructor(contents: NamespaceContents) {
     const { name, objects = [], owners, policies = [], proposals = [] } = contents;
+    this.#contents = contents;
     this.name = name;
     this.objects = objects;
     this.pods = contents.pods;
@@ -93,6 +95,16 @@ export class Namespace {
       objects.map((each) => [toOwnerKey(name, each.kind, each.name), { controller: each.owner }]),
     );
     this.#owners = { get: (key) => listed.get(key) ?? owners?.get(key) };
+  }
+
+  /** Returns the namespace with these policies in place of those that were listed. */
+  withPolicies(policies: readonly WorkloadPolicy[]): Namespace {
+    return new Namespace({ ...this.#contents, policies });
+  }
+
+  /** Whether a workload may exist although none of its pods or objects is known. */
+  get areWorkloadsHidden(): boolean {
+    return this.pods === undefined || WORKLOADS.some(({ plural }) => this.forbidden.includes(plural));
   }
 
   get areProposalsHidden(): boolean {

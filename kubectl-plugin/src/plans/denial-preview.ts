@@ -12,7 +12,6 @@ import type { Warning } from '../base/terminal.ts';
 import { POLICIES, statusErrorOf } from '../cluster/objects.ts';
 import { type Denial, forecast } from '../forecast/forecast.ts';
 import { hasWiderRules } from '../forecast/workload-readiness.ts';
-import { Namespace } from '../model/namespace.ts';
 import { type Needs, PODS_AND_OBJECTS, readNamespace, readNamespaces } from '../model/namespace-reader.ts';
 import { warnOfDenials } from '../views/advice/denial-warning.ts';
 import { describeDisplaced } from '../views/violations/displaced-violations.ts';
@@ -85,7 +84,7 @@ export async function forecastChanges(reader: ApiClient, all: readonly PolicyCha
     Array.from(byNamespace, async ([name, own]) => {
       let namespace = everywhere?.of(name) ?? (await readNamespace(reader, name, EVIDENCE));
       if (namespace.forbidden.includes(POLICIES.plural))
-        namespace = new Namespace({ name, policies: own.map(([stored]) => stored) });
+        namespace = namespace.withPolicies(own.map(([stored]) => stored));
       return forecast(namespace, { after: own.map(([stored, spec]) => ({ ...stored, spec })) });
     }),
   );

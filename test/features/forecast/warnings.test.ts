@@ -23,6 +23,24 @@ it.each(['protect namespace shop --mode protect', 'policy protect only-images'])
   },
 );
 
+it("does not doubt the violation of an allow-list if the namespace's policy has monitored the same exec", async () => {
+  const cluster = await startCluster();
+  const spec = { mode: 'monitor', rulesByContainer: { app: { executables: { allowed: ['/app/server'] } } } };
+  await cluster.apply({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: 'web' }, spec });
+  const web = await cluster.deploy('web', { policy: 'web' });
+  web.exec('/usr/bin/early');
+  await cluster.untilQuiet();
+  await cluster.run('protect namespace shop');
+  await cluster.untilQuiet();
+  web.exec('/usr/bin/curl');
+  web.exec('/data/tool', { fileState: 'Volume' });
+  await cluster.untilQuiet();
+  const preview = await cluster.run('protect namespace shop --mode protect --dry-run');
+  expect(preview).toMatch(/protect mode will deny the following.*\n.*\n +\/data\/tool, seen once/);
+  expect(preview).not.toContain('/usr/bin/curl');
+  expect(preview).toMatch(/it is not known whether.*\n.*\n +\/usr\/bin\/early/);
+});
+
 describe('the removal of a path from an allow-list in protect mode', () => {
   async function warnOfRemoval(cluster: MemoryCluster, name: string, executable: string): Promise<string[]> {
     const target = { client: cluster.api.client, signal: new AbortController().signal };

@@ -1,13 +1,13 @@
 // Keeps `protect cluster` and `protect namespace` from denying a container's entrypoint, or a program of a privileged
 // DaemonSet. The running pods would not be affected, so nobody would notice before the next restart.
-import { hookCommands, learnedOrigin } from '@runtime-enforcer/api/learning/hook-command';
-import { listablePath } from '@runtime-enforcer/api/policy/recorded-exec';
+import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
 import { type Command, plugin } from '../../base/command.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { anyPolicyOf } from '../../cluster/objects.ts';
 import { containerNames } from '../../cluster/workloads.ts';
 import { describeFile } from '../../forecast/denial-causes.ts';
 import { type Denial, isNew, stopsContainer } from '../../forecast/forecast.ts';
+import { kernelPaths } from '../../model/pod-volumes.ts';
 import { describeStopped } from '../rules/entrypoint-refusal.ts';
 import { isPrivileged } from './platform-namespaces.ts';
 import { forecastTarget } from './protection-survey.ts';
@@ -40,7 +40,7 @@ export function findDenialHarm(
 }
 
 function endangersNode(denial: Denial): boolean {
-  const { workload, exec, role, certainty } = denial;
+  const { workload, exec, role, reason, certainty } = denial;
   const [pod] = workload.specs;
   if (!isNew(denial) || certainty !== 'certain' || role === 'session') return false;
   if (workload.ref.kind !== 'DaemonSet' || !isPrivileged(pod)) return false;
@@ -48,12 +48,10 @@ function endangersNode(denial: Denial): boolean {
   if (!containerNames({ spec: { ...pod?.spec, ephemeralContainers: [] } }).includes(exec.containerName))
     return false;
   // In a container with exec probes, `role` cannot tell a probe from `kubectl exec`, which must never cause a refusal.
-  // So an exec from outside counts only if a probe or a hook names its program.
-  const path = listablePath(exec);
+  // So an exec from outside counts only if a probe or a hook names its path, and the arguments are not what is denied.
+  if (exec.origin !== 'exec' && exec.origin !== 'probe') return true;
   const hooks = hookCommands(pod?.spec).get(exec.containerName) ?? [];
-  return (
-    exec.origin !== 'exec' || (path !== undefined && learnedOrigin(exec.origin, path, hooks) === 'probe')
-  );
+  return reason !== 'Command' && hooks.flatMap(kernelPaths).includes(exec.executablePath);
 }
 
 function describeEndangered(denials: readonly Denial[]): string {

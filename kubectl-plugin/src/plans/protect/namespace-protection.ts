@@ -3,7 +3,7 @@ import { hasProtectMode, type RuleSpec } from '@runtime-enforcer/api/policy/bind
 import { writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
 import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
-import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { toNamespaceWords } from '../../base/command.ts';
 import type { Prose } from '../../base/prose.ts';
@@ -26,6 +26,7 @@ import {
   type Protection,
   type ProtectionDraft,
 } from './protection-writes.ts';
+import { recordsOf } from '../../evidence/links.ts';
 import { rulesSinceOf } from '../../evidence/observation.ts';
 import { planDraft } from './protection-plan.ts';
 import { toGradualEdit } from './gradual-protection.ts';
@@ -136,7 +137,7 @@ export function toNamespaceWrite(
     mode: policy.spec.mode,
     targets: [{ namespace: state, policy }],
     evidence,
-    resumes: previous !== undefined && isPaused(previous) && !isUntried && !converts,
+    resumes: previous !== undefined && (isPaused(previous) || hasDenied(previous)) && !isUntried && !converts,
     rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous),
     restartsEvidence: isUntried,
     effects: [allowed, describeShellRule(additions)].filter((each) => each !== undefined),
@@ -144,6 +145,17 @@ export function toNamespaceWrite(
     losses: isEnforcedAnyway ? [describeUntriedRules(handle.title)] : [],
     wait: awaitPolicy(handle, { change: withRequest }),
   };
+}
+
+/**
+ * Whether a policy that denies nothing now has denied an exec under its present rules. This reveals a switch to monitor
+ * mode that left no annotation, such as one from git or from an older plugin.
+ */
+function hasDenied(policy: WorkloadPolicy): boolean {
+  if (hasProtectMode(policy.spec)) return false;
+  return recordsOf(policy).some(
+    (each) => each.action === 'protect' && Date.parse(each.lastObservedTimestamp) > rulesSinceOf(policy),
+  );
 }
 
 /** Returns a policy's `defaultRules`, and the rules of each container that does not inherit from `defaultRules`. */
