@@ -19,7 +19,7 @@ import { findWorkloadOf, type PodOwners, toOwnerKey } from '../cluster/pod-owner
 import { containerNames, WORKLOADS } from '../cluster/workloads.ts';
 import { findImageReason, type WorkloadContainer, type WorkloadOrigin } from '../evidence/narrow-scope.ts';
 import { assessPods, type PodAndState } from './pod-protection.ts';
-import { isPartOfOwner, toWorkloadKey, Workload, type WorkloadViolation } from './workload.ts';
+import { isPartOfOwner, toWorkloadKey, Workload, type WorkloadParts } from './workload.ts';
 import type { WorkloadObject } from './workload-object.ts';
 
 /** The objects of one namespace. A list that is left out was not read. */
@@ -42,14 +42,6 @@ export interface NamespaceContents {
 type RecordedContainer = Pick<ViolationRecord, 'containerName' | 'image'>;
 type RecordedWorkload = Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'podName'>;
 export type PlacedContainer = RecordedContainer & Pick<ViolationRecord, 'workloadKind' | 'workloadName'>;
-
-/** The parts of a workload while they are being collected. */
-interface Group {
-  ref: PodWorkload;
-  readonly pods: Pod[];
-  readonly violations: WorkloadViolation[];
-  proposal?: WorkloadPolicyProposal;
-}
 
 export class Namespace {
   readonly name: string;
@@ -130,10 +122,8 @@ export class Namespace {
   }
 
   /** Returns the workload with this kind and name. If nothing is known about it, the result has no object or pods. */
-  workload({ kind, name }: WorkloadReference): Workload {
-    const ref = { kind, name };
-    const known = this.#indexed().byKey.get(toWorkloadKey(ref));
-    return known ?? this.#toWorkload({ ref, pods: [], violations: [] }, []);
+  workload(ref: WorkloadReference): Workload {
+    return this.#indexed().byKey.get(toWorkloadKey(ref)) ?? new Workload(this, this.#partsOf(ref));
   }
 
   /** Returns the workload to which a pod or a pod template belongs. */
@@ -187,13 +177,10 @@ export class Namespace {
   /** Groups the objects by workload at first use, because many commands need only the policies or the pods. */
   #indexed() {
     if (this.#index !== undefined) return this.#index;
-    const groups = new Map<string, Group>();
-    const groupOf = ({ kind, name }: WorkloadReference): Group =>
-      groups.getOrInsertComputed(toWorkloadKey({ kind, name }), () => ({
-        ref: { kind, name },
-        pods: [],
-        violations: [],
-      }));
+    const groups = new Map<string, WorkloadParts>();
+    const owned = Map.groupBy(this.objects, ({ owner }) => owner && toWorkloadKey(owner));
+    const groupOf = (ref: WorkloadReference): WorkloadParts =>
+      groups.getOrInsertComputed(toWorkloadKey(ref), (key) => this.#partsOf(ref, owned.get(key)));
     const placed = (this.pods ?? []).map((pod) => ({ pod, ref: this.refOfPod(pod) }));
     // The order of the groups is that of `activeWorkloads`, in which previews list the workloads.
     for (const { pod, ref } of placed) if (!isFinished(pod)) groupOf(ref);
@@ -221,16 +208,14 @@ export class Namespace {
     }
     for (const proposal of this.proposals) groupOf(refOfProposal(proposal)).proposal = proposal;
 
-    const owned = Map.groupBy(this.objects, ({ owner }) => owner && toWorkloadKey(owner));
-    const byKey = new Map<string, Workload>();
-    for (const [key, group] of groups) byKey.set(key, this.#toWorkload(group, owned.get(key) ?? []));
+    const byKey = new Map(Array.from(groups, ([key, parts]) => [key, new Workload(this, parts)]));
     this.#index = { byKey, keyOf: (record) => toWorkloadKey(refOf(record)) };
     return this.#index;
   }
 
-  #toWorkload({ ref, pods, violations, proposal }: Group, owned: readonly WorkloadObject[]): Workload {
-    const object = this.#objectsByKey.get(toWorkloadKey(ref));
-    return new Workload(this, { ref, object, owned, pods, violations, proposal });
+  #partsOf({ kind, name }: WorkloadReference, owned: readonly WorkloadObject[] = []): WorkloadParts {
+    const ref = { kind, name };
+    return { ref, object: this.#objectsByKey.get(toWorkloadKey(ref)), owned, pods: [], violations: [] };
   }
 
   #hasRevisionWith(recorded: RecordedContainer): boolean {

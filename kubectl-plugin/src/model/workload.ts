@@ -16,14 +16,14 @@ export interface WorkloadViolation {
   readonly isAcknowledged: boolean;
 }
 
-/** The objects of a namespace that belong to one workload. */
+/** The objects of a namespace that belong to one workload, which the `Namespace` collects. */
 export interface WorkloadParts {
-  readonly ref: PodWorkload;
+  ref: PodWorkload;
   readonly object: WorkloadObject | undefined;
   readonly owned: readonly WorkloadObject[];
-  readonly pods: readonly Pod[];
-  readonly violations: readonly WorkloadViolation[];
-  readonly proposal: WorkloadPolicyProposal | undefined;
+  readonly pods: Pod[];
+  readonly violations: WorkloadViolation[];
+  proposal?: WorkloadPolicyProposal;
 }
 
 /** What a workload needs to know about the rest of its namespace. */
