@@ -264,7 +264,7 @@ describe('the violations of 120 workloads', () => {
     await selected(page).getByRole('button', { name: 'Acknowledge' }).click();
     await dialog.getByLabel('Reason').fill('drill');
     await dialog.getByRole('button', { name: 'Acknowledge' }).click();
-    await see('Successfully acknowledged');
+    await see('Asked the controller to acknowledge 2 violations of the policy payments/deploy-api.');
     for (const [namespace, name, id] of [
       ['payments', 'deploy-api', 0],
       ['payments', 'deploy-api', 1],
