@@ -10,6 +10,7 @@ const POLICY = 'deploy-web';
 const MESH = { [MESH_LABEL]: 'true' };
 const APP = { name: 'app', image: 'shop/web:1' };
 const RENAMED = { name: 'storefront', image: 'shop/web:2' };
+const PROXY = { name: 'proxy', image: 'mesh/proxy:1' };
 /** Pods with this field never become ready, so the old pods stay. */
 const STALLS = { readinessGates: [{ conditionType: 'example.org/ready' }] };
 const IN_POD = 'has rules for container app, but a running pod has container storefront';
@@ -243,7 +244,7 @@ describe('a container that learning has not seen', () => {
       const series = await cluster.controller.series('runtime_enforcer_workload_protection');
       return series.some(({ labels, value }) => labels['policy_name'] === POLICY && value === 1);
     };
-    await web.changeTemplate({ spec: { containers: [APP, { name: 'proxy', image: 'mesh/proxy:1' }] } });
+    await web.changeTemplate({ spec: { containers: [APP, PROXY] } });
     expect(await isDenying()).toBe(true);
     expect(web.pod.exec('/tmp/miner', { ...WRITTEN, container: 'proxy' })).toBe('denied');
     expect(JSON.parse(await cluster.run('workloads -o json'))).toMatchObject([
@@ -253,6 +254,51 @@ describe('a container that learning has not seen', () => {
     await web.changeTemplate({ spec: { containers: [RENAMED] } });
     expect(await isDenying()).toBe(false);
     expect(await cluster.run('workloads')).toContain('the pod has no container app');
+  });
+
+  it('is still reported as renamed after a file was allowed for it', async () => {
+    const { cluster, web } = await startLearned(...PROTECT);
+    await web.changeTemplate({ spec: { containers: [RENAMED] } });
+    await cluster.run(`policy allow ${POLICY} storefront /app/tool --add-container --wait`);
+    expect(web.exec(CURL)).toBe('allowed');
+    await expectReported(cluster, IN_POD);
+    expect(await cluster.run('workloads')).toContain('the pod has no container app');
+  });
+
+  it('is not mistaken for a renamed container if the policy allows more to a debug container', async () => {
+    const { cluster, web } = await startLearned(...PROTECT);
+    await web.changeTemplate({ spec: { containers: [APP, PROXY] } });
+    await cluster.run(`policy allow ${POLICY} debug /app/tool --add-container --wait`);
+    expect(await cluster.run('workloads')).not.toContain('the pod has no container');
+  });
+
+  it('gets rules of its own only if a violation or --add-container confirms its name', async () => {
+    const { cluster, web } = await startLearned(...PROTECT);
+    for (const verb of ['allow', 'deny'])
+      expect(await cluster.run(`policy ${verb} ${POLICY} ap ${CURL}`, { exitCode: 1 })).toContain(
+        'container "ap" not found in policy',
+      );
+    await cluster.run(`policy set ${POLICY} ap shells=Deny`, { exitCode: 1 });
+    await cluster.run(`policy set ${POLICY} '*' shells=Deny --dry-run`);
+
+    await web.changeTemplate({ spec: { containers: [APP, PROXY] } });
+    await cluster.untilQuiet();
+    const advice = await cluster.run('explain deploy/web /app/tool -c proxy --changed', { exitCode: 3 });
+    await cluster.run(`${/policy (?:allow|set) .*/.exec(advice)?.[0]} --dry-run`);
+    web.pod.exec('/app/tool', { ...WRITTEN, container: 'proxy' });
+    await cluster.untilQuiet();
+    const allow = `policy set ${POLICY} proxy allowed+=/app/tool allowedDrift+=/app/tool`;
+    await cluster.run(`${allow} --for 1h --wait`);
+    await cluster.untilQuiet();
+    await cluster.run(`${allow} --for 0`);
+  });
+
+  it('does not make a repeated protect --restrict fail', async () => {
+    const restrict = 'protect deploy/web --restrict --yes';
+    const { cluster, web } = await startLearned(restrict);
+    await web.changeTemplate({ spec: { containers: [APP, PROXY] } });
+    await cluster.untilQuiet();
+    expect(await cluster.run(restrict)).toContain('1 with nothing to do');
   });
 
   it('is covered by the file that export prints with --deny-drift, and by no other', async () => {

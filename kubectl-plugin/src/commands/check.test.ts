@@ -1,4 +1,9 @@
-import { API_VERSION, POLICY_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import {
+  API_VERSION,
+  POLICY_LABEL,
+  PROMOTED_FROM_LABEL,
+  REQUIRE_POLICY_LABEL,
+} from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { GAPS_ANNOTATION } from '../drafts/start-findings.ts';
@@ -42,6 +47,11 @@ const DEFAULT = examplePolicy(
   { rulesByContainer: {}, defaultRules: { executables: ALL }, binding: { namespaceDefault: true } },
   { name: 'all' },
 );
+const LEARNED = examplePolicy(
+  { allowed: ['/usr/bin/a'] },
+  { defaultRules: { executables: ALL } },
+  { labels: { [PROMOTED_FROM_LABEL]: 'web' } },
+);
 const VOLUME = { volumeMounts: [{ name: 'data', mountPath: '/data' }] };
 
 describe('with workloads', () => {
@@ -73,6 +83,12 @@ describe('with workloads', () => {
       [deploy([{ ...VOLUME, ...probe('/data/x') }]), examplePolicy(ALL)],
     ],
     [1, 'side: policy web has no rules for this container', [deploy([{}, { name: 'side' }]), allow()]],
+    [
+      1,
+      'policy web has rules for container app, but the workload has container store',
+      [deploy([{ name: 'store' }]), LEARNED],
+    ],
+    [0, 'side: policy web has rules', [deploy([{}, { name: 'side' }]), LEARNED]],
     [0, 'side: policy all has rules', [deploy([{}, { name: 'side' }]), allow(), DEFAULT]],
     [0, 'policy all is the default', [deploy([{}], { [POLICY_LABEL]: '' }), DEFAULT]],
     [1, 'names the policy "web", but the files have no such policy', [deploy(), DEFAULT]],
@@ -308,6 +324,12 @@ describe('with --image', () => {
     const line = `-f ${writeManifests(allow('/data/x'))} --image ${await image()}`;
     expect((await run(line)).code).toBe(1);
     expect((await run(`${line} --ignore /data/`)).code).toBe(0);
+  });
+
+  it('refuses a container that a learned policy does not name', async () => {
+    const line = `-f ${writeManifests(LEARNED)} --image ${await image()}`;
+    expect((await run(`${line} -c ap`)).stderr).toContain('has no rules for container "ap"');
+    expect((await run(`${line} -c app`)).code).toBe(0);
   });
 
   it('replaces the image of one container', async () => {

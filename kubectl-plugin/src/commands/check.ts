@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { describeListedCredentials } from '../rules/listed-credentials.ts';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { lacksContainer } from '@runtime-enforcer/api/policy/container-coverage';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
@@ -197,7 +198,7 @@ async function checkImage(
     throw new UsageError(`${titleOf(policy)} has several containers`, choose);
   const container = given.container ?? names[0] ?? 'main';
   const rules = rulesOf(policy.spec, container);
-  if (rules === undefined)
+  if (rules === undefined || lacksContainer(policy, container))
     throw new PluginError(`${titleOf(policy)} has no rules for container ${quote(container)}`, choose);
   const checked = policies.map((each) => ({
     policy: each,

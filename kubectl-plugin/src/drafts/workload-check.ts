@@ -1,11 +1,13 @@
 import { selectPolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { isAutoBound } from '@runtime-enforcer/api/policy/binding';
+import { hasFallback } from '@runtime-enforcer/api/policy/container-coverage';
 import type { ContainerRules } from '@runtime-enforcer/api/resources/container-rules';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { Manifest } from '../base/manifest-files.ts';
 import type { ImageReader } from '../image/image-reader.ts';
+import { compareNames } from '../model/missed-containers.ts';
 import { type Analysis, analyzeContainer, describeFailure } from './container-draft.ts';
 import { asWarning, checkLinks, checkClusterRules, checkRules, type Finding } from './findings.ts';
 import {
@@ -99,6 +101,7 @@ async function checkWorkload(
     ...nearby.doubts.map((message): Finding => ({ check: 'binding', status: 'warning', message })),
   ];
   if (bound === undefined) return findings;
+  if (named !== undefined) findings.push(...checkNames(named, workload));
   const labels = new Map(named && [[POLICY_LABEL, named.name]]);
   for (const source of workload.containers) {
     const container = source.name;
@@ -129,6 +132,17 @@ async function checkWorkload(
       users.getOrInsert(written, []).push(user);
   }
   return findings;
+}
+
+/** Reports a renamed container. `checkContainer` accepts it if a learned policy has `defaultRules`. */
+function checkNames(policy: ManifestPolicy, { containers }: ManifestWorkload): Finding[] {
+  if (!hasFallback(policy)) return [];
+  const main = containers.filter(({ isInit }) => !isInit).map(({ name }) => name);
+  const auxiliary = containers.filter(({ isInit }) => isInit).map(({ name }) => name);
+  const missed = compareNames(policy, { main, auxiliary }, 'the workload');
+  if (missed === undefined) return [];
+  const message = `${missed}. If a container was renamed, change its name in spec.rulesByContainer`;
+  return [{ check: 'container', status: 'failed', message }];
 }
 
 function checkContainer({ policy, rules }: CheckedPolicy): Finding {

@@ -3,6 +3,7 @@
 import {
   type DeclaredContainers,
   findCoverage,
+  hasOnlyFallback,
   toDeclaredContainers,
   withAuxiliary,
   withInjectedContainers,
@@ -41,7 +42,8 @@ export function describeMissedContainers(
   return next && compareNames(policy, next, 'the pod template');
 }
 
-function compareNames(
+/** Describes how a policy misses the main containers of a pod or a pod template, or returns undefined if it does not. */
+export function compareNames(
   policy: WorkloadPolicy,
   containers: DeclaredContainers,
   place: string,
@@ -49,7 +51,7 @@ function compareNames(
   const { unused, missesApplication } = findCoverage(policy, containers);
   if (!missesApplication) return undefined;
   const unnamed = [...containers.auxiliary, ...containers.main].filter(
-    (name) => !policy.spec.rulesByContainer.has(name),
+    (name) => !policy.spec.rulesByContainer.has(name) || hasOnlyFallback(policy, name),
   );
   return `policy ${policy.metadata.name} has rules for ${nameContainers(unused)}, but ${place} has ${nameContainers(unnamed)}`;
 }

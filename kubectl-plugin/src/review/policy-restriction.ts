@@ -1,6 +1,7 @@
 // Applies `--restrict` to a policy that was promoted without it, by adding rules on callers and arguments.
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
+import { lacksContainer } from '@runtime-enforcer/api/policy/container-coverage';
 import type {
   ContainerRules,
   ExecutableRules,
@@ -36,10 +37,9 @@ export type PolicyRestriction =
 export function restrictPolicy(policy: WorkloadPolicy, podSpec: unknown): PolicyRestriction {
   const { metadata, spec } = policy;
   const declared = [...containersOf(podSpec).keys()];
-  const open = (declared.length > 0 ? declared : [...spec.rulesByContainer.keys()]).filter((name) => {
-    const rules = rulesOf(spec, name);
-    return rules !== undefined && !hasConditions(rules.executables);
-  });
+  const open = (declared.length > 0 ? declared : [...spec.rulesByContainer.keys()]).filter(
+    (name) => !lacksContainer(policy, name) && !hasConditions(rulesOf(spec, name)?.executables),
+  );
   const [first] = open;
   if (first === undefined) return { kind: 'present' };
   const container = spec.rulesByContainer.has(first) ? first : OTHER_CONTAINERS;

@@ -105,7 +105,7 @@ function applyChange(rules: RulesByContainer, change: RuleChange): ChangedRules 
   return setExtendsDefault(rules, container, verb);
 }
 
-function refusalError(refusal: RulesRefusal, policy: string, container: string): PluginError {
+export function refusalError(refusal: RulesRefusal, policy: string, container: string): PluginError {
   const exceeds = `container ${quote(container)} would exceed the limit of`;
   const texts: Record<RulesRefusal, readonly [message: string, remedy?: string]> = {
     noRules: [

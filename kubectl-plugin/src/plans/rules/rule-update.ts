@@ -4,6 +4,7 @@
 // exceptions.
 import { findListedTokens, TOKEN_CAVEAT } from '@runtime-enforcer/api/credentials/token-shape';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { hasFallback, lacksContainer } from '@runtime-enforcer/api/policy/container-coverage';
 import {
   isSameScope,
   withdrawSettings,
@@ -40,7 +41,7 @@ import {
   toExceptionChange,
   toExceptions,
 } from '../../rules/policy-exceptions.ts';
-import { changeWarnings, editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
+import { changeWarnings, editPolicy, refusalError, type RuleChange } from '../../rules/rule-edits.ts';
 import { listCopyChanges, warnOfChanges } from '../denial-preview.ts';
 import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
 import { remedyCommand } from '../../views/advice/violation-remedies.ts';
@@ -157,6 +158,7 @@ export async function planRuleUpdate(
       `WorkloadPolicy ${quote(target.name)} applies in only one namespace, and --all-namespaces works only with a cluster policy`,
     );
   const request = await update.request({ connection, policy, object: stored, isEverywhere });
+  if (update.addsContainer !== true) refuseUnknownContainer(policy, request.changes);
   const effect = findEffect(source, stored, update, request);
   const { edit, change, edited, reach } = effect;
   const { warnings, withdrawn } = reviewEffect(
@@ -200,6 +202,22 @@ export async function planRuleUpdate(
   );
   const next = adviseOnLeftAlerts(shellGrants.map((each) => ({ ...each, policy })));
   return { notes, steps: [{ write, done, would }, wait], next, closingNotes, findShortfall };
+}
+
+/**
+ * Throws a PluginError for a container that a learned policy has never heard of. The policy's `defaultRules` would
+ * otherwise accept a misspelt name, and the command would succeed without changing the container that the user meant.
+ */
+function refuseUnknownContainer(policy: WorkloadPolicy, changes: readonly RuleChange[]): void {
+  if (!hasFallback(policy)) return;
+  const { violations = [], acknowledgedViolations = [] } = policy.status ?? {};
+  const records = [...violations, ...acknowledgedViolations.map(({ violation }) => violation)];
+  const seen = new Set([
+    ...records.map(({ containerName }) => containerName),
+    ...(policy.spec.exceptions ?? []).map(({ container }) => container),
+  ]);
+  const unknown = changes.find(({ container }) => lacksContainer(policy, container) && !seen.has(container));
+  if (unknown !== undefined) throw refusalError('unknownContainer', policy.metadata.name, unknown.container);
 }
 
 function findEffect(

@@ -7,6 +7,7 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { lacksContainer } from '@runtime-enforcer/api/policy/container-coverage';
 import { DEBUG_CONTAINER, DEBUG_SETTINGS, type DebugAccess } from '../../explain/debug-container.ts';
 import { type NarrowScope, scopeFor } from '../../evidence/narrow-scope.ts';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
@@ -86,7 +87,6 @@ export function remedyCommand(
   settings: Settings,
   { workload, image, isEverywhere = false }: NarrowScope & { readonly isEverywhere?: boolean } = {},
 ): Command {
-  const { metadata, spec } = policy;
   const entries = Object.entries(settings);
   const options = LISTING_OPTIONS.get(Object.keys(settings).join());
   const operands = entries.flatMap(([name, value]): readonly string[] => {
@@ -99,8 +99,8 @@ export function remedyCommand(
   if (workload !== undefined) words.push('--workload', workloadOperand(workload));
   if (image !== undefined) words.push('--image', image);
   if (isEverywhere) words.push('-A');
-  else words.push('-n', metadata.namespace);
-  if (rulesOf(spec, container) === undefined) words.push('--add-container');
+  else words.push('-n', policy.metadata.namespace);
+  if (lacksContainer(policy, container)) words.push('--add-container');
   return plugin`${words}`;
 }
 

@@ -6,6 +6,7 @@ import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { isObject } from '../schema/validators.ts';
 import { isImplicit } from './applied-policies.ts';
 import { isRestricted, rulesOf } from './binding.ts';
+import { OTHER_CONTAINERS } from './changes/rule-changes.ts';
 
 /** The names of the containers of a pod or a pod template, without debug containers. */
 export interface DeclaredContainers {
@@ -42,11 +43,22 @@ export function findCoverage(
 }
 
 /**
- * Whether the policy was learned for one workload, and has only its `defaultRules` for this container. Those allow every
- * program of the image, so they are no substitute for the allow-list that was learned.
+ * Whether the policy was learned for one workload, and this container gets its `defaultRules`, possibly with additions.
+ * Those allow every program of the image, so they are no substitute for the allow-list that was learned.
  */
 export function hasOnlyFallback(policy: WorkloadPolicy, container: string): boolean {
-  return hasFallback(policy) && !policy.spec.rulesByContainer.has(container);
+  const own = policy.spec.rulesByContainer.get(container);
+  return hasFallback(policy) && (own === undefined || own.extendsDefault === true);
+}
+
+/**
+ * Whether a policy lacks a container. The `defaultRules` of a learned policy do not count, because that policy is meant
+ * to name each container.
+ */
+export function lacksContainer(policy: WorkloadPolicy, container: string): boolean {
+  const { spec } = policy;
+  if (container === OTHER_CONTAINERS || !hasFallback(policy)) return rulesOf(spec, container) === undefined;
+  return !spec.rulesByContainer.has(container);
 }
 
 /** Whether the policy was learned for one workload, and has `defaultRules` for the containers that learning did not see. */

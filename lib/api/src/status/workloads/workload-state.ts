@@ -178,7 +178,9 @@ function noteRenamed(
   if (unnamed.length === 0) return undefined;
   // `containers` lacks the init containers that have finished, but `images` has them.
   const present = new Set([...containers, ...images.map(([name]) => name)]);
-  const missing = [...policy.spec.rulesByContainer.keys()].filter((name) => !present.has(name));
+  const missing = [...policy.spec.rulesByContainer.keys()].filter(
+    (name) => !present.has(name) && !hasOnlyFallback(policy, name),
+  );
   if (missing.length === 0) return undefined;
   const note = `the pod has no container ${missing.join(', ')}, and only the default rules apply to ${unnamed.join(', ')}`;
   return { note, noteKind: 'renamed' };
