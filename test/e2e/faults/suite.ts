@@ -38,6 +38,7 @@ export const run: RunSuite = async (report) => {
   await runWholeCluster('gate-control', report, { ...PLAIN, released: [LAST_WITHOUT_GATE] });
   await runWholeCluster('gate-upgrades', report, { ...PLAIN, released: [LAST_RELEASE] });
   await runWholeCluster('gate-resets', report, { ...PLAIN, hasJournal: true });
+  await runWholeCluster('gate-daemon-sets', report, PLAIN);
   await runWholeCluster('gate-outage', report, PLAIN);
   return await runWholeCluster('faults', report, { newestContainerd: true, nextAgent: true });
 };

@@ -30,9 +30,9 @@ export function connectNode(): void {
   ip('route', 'add', POD_NETWORK, 'via', NODE_ADDRESS);
 }
 
-/** The CNI configuration of a node whose pods have addresses of `subnet`. */
-export function createBridgeNetwork(subnet: string): object {
+/** The CNI configuration of a node whose pods have addresses of `subnet`. The `chained` plugins follow the bridge. */
+export function createBridgeNetwork(subnet: string, ...chained: readonly object[]): object {
   const ipam = { type: 'host-local', ranges: [[{ subnet }]], routes: [{ dst: '0.0.0.0/0' }] };
-  const plugins = [{ type: 'bridge', bridge: 'cni0', isGateway: true, hairpinMode: true, ipam }];
+  const plugins = [{ type: 'bridge', bridge: 'cni0', isGateway: true, hairpinMode: true, ipam }, ...chained];
   return { cniVersion: '1.0.0', name: 'pods', plugins };
 }

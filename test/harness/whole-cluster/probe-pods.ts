@@ -48,6 +48,8 @@ export interface Probe {
   readonly kind: keyof typeof KINDS;
   /** Whether the container ends after its attempt, and is not restarted. */
   readonly isOneOff?: true;
+  /** Whether a DaemonSet of this name makes the pod. */
+  readonly isDaemonSet?: true;
   /** A file that the container creates in this directory of the node after its attempt. */
   readonly provides?: { readonly directory: string; readonly file: string };
 }
@@ -104,12 +106,14 @@ export class Probes {
   }
 
   async create(...probes: readonly Probe[]): Promise<void> {
-    await Promise.all(probes.map((probe) => this.#apply(KINDS[probe.kind].namespace, toPod(probe))));
+    await Promise.all(probes.map((probe) => this.#apply(KINDS[probe.kind].namespace, toWorkload(probe))));
   }
 
   async delete(...probes: readonly Probe[]): Promise<void> {
-    for (const { name, kind } of probes)
-      await this.#user(KINDS[kind].namespace).kubectl(`delete pod ${name} --wait=false --ignore-not-found`);
+    for (const { name, kind, isDaemonSet } of probes) {
+      const object = `${isDaemonSet ? 'daemonset' : 'pod'} ${name}`;
+      await this.#user(KINDS[kind].namespace).kubectl(`delete ${object} --wait=false --ignore-not-found`);
+    }
   }
 
   /** The results of a probe's containers since {@link forget}, oldest first. */
@@ -143,10 +147,14 @@ export class Probes {
   }
 
   /** The reasons and the messages of a probe's Events, one Event in each line. */
-  async events({ name, kind }: Probe): Promise<string> {
+  async events({ name, kind, isDaemonSet }: Probe): Promise<string> {
+    const user = this.#user(KINDS[kind].namespace);
+    const pod = isDaemonSet
+      ? await user.kubectl(`get pods -l probe=${name} -o jsonpath={.items[0].metadata.name}`)
+      : name;
     const columns = 'custom-columns=REASON:.reason,MESSAGE:.message';
-    return await this.#user(KINDS[kind].namespace).kubectl(
-      `get events --field-selector involvedObject.name=${name} --no-headers -o ${columns}`,
+    return await user.kubectl(
+      `get events --field-selector involvedObject.name=${pod} --no-headers -o ${columns}`,
     );
   }
 
@@ -166,7 +174,20 @@ export class Probes {
   }
 }
 
-function toPod({ name, kind, isOneOff, provides }: Probe): object {
+function toWorkload(probe: Probe): object {
+  const pod = toPod(probe);
+  if (probe.isDaemonSet === undefined) return pod;
+  const matchLabels = { probe: probe.name };
+  const template = { metadata: { labels: { ...pod.metadata.labels, ...matchLabels } }, spec: pod.spec };
+  return {
+    apiVersion: 'apps/v1',
+    kind: 'DaemonSet',
+    metadata: { name: probe.name },
+    spec: { selector: { matchLabels }, template },
+  };
+}
+
+function toPod({ name, kind, isOneOff, provides }: Probe) {
   const place = KINDS[kind];
   const steps = [FORBIDDEN, `echo ${name} $? >> ${RESULTS}`];
   const directories = [DIRECTORY];
