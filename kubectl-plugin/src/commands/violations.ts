@@ -104,8 +104,14 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
     const policies = Array.from(byKey.values(), parsePolicy);
     const listing = { policies, rows, others, isOfWorkload: options.text('workload') !== undefined };
     const countLines = isWide ? undefined : createLineCounter(terminal);
-    for (const line of await describeNextSteps(connection.reader, listing, countLines))
-      terminal.note(escapeLine(line));
+    try {
+      for (const line of await describeNextSteps(connection.reader, listing, countLines))
+        terminal.note(escapeLine(line));
+    } catch (error) {
+      // The advice sends requests of its own. A watch must outlast an outage of the API server during those requests too.
+      if (!watching) throw error;
+      terminal.note(reportError(error).text);
+    }
   }
   if (watching) await watchViolations(context, connection, { ...wanted, printed: rows }, options);
   return exitCode;
