@@ -1,7 +1,7 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
-import { toPlainText } from '../base/line.ts';
+import { Printer, toPlainText } from '../base/line.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { objectAt, POLICIES } from '../cluster/objects.ts';
@@ -26,7 +26,11 @@ async function waited(statuses: readonly object[], timeout = '1m') {
   };
   let output = '';
   const notes: string[] = [];
-  const terminal = { write: (text: string) => (output += text), note: (line: string) => notes.push(line) };
+  const terminal = {
+    printer: new Printer(),
+    write: (text: string) => (output += text),
+    note: (line: string) => notes.push(line),
+  };
   const steps = [awaitPolicy(objectAt({ ...PLACE, client: { request } as ApiClient }, POLICIES, PLACE.name))];
   await applyPlan(
     terminal as unknown as Terminal,
