@@ -9,9 +9,7 @@ import {
   withoutServerDefault,
 } from './rule-settings.ts';
 
-/**
- * A policy's mode. `monitor` only reports the execs that are not allowed, and `protect` also denies them with EPERM.
- */
+/** A policy's mode. `monitor` only reports the execs that are not allowed, and `protect` also denies them. */
 export type PolicyMode = (typeof POLICY_MODES)[number];
 
 export const POLICY_MODES = ['monitor', 'protect'] as const;
