@@ -13,7 +13,7 @@ import { normalizeArguments } from './arguments.ts';
 import type { CommandSpec } from './command-spec.ts';
 import { DEFAULT_WIDTH, formatCommandHelp, formatOperand, formatTiers, wrapHelpText } from './help.ts';
 import type { OptionSpec } from '../base/option-spec.ts';
-import { withNewReader } from '../cluster/connection.ts';
+import type { Connection } from '../cluster/connection.ts';
 
 const HELP_CODES = new Set(['commander.help', 'commander.helpDisplayed', 'commander.version']);
 const USAGE_PREFIX = /^error: /;
@@ -68,7 +68,7 @@ export async function runProgram(
     command.action(async () => {
       const flags = kubeFlags(program.opts());
       terminal.printer.clusterOptions = toClusterOptions(flags);
-      const context = withUserTexts(openContext(flags), terminal, command.args);
+      const context = withOneReader(withUserTexts(openContext(flags), terminal, command.args));
       // If a parent command has an option of the same name, the commander library stores the value on the parent. So
       // read the options of the parent commands too.
       const options = createCommandOptions(command.optsWithGlobals());
@@ -86,6 +86,17 @@ export async function runProgram(
     if (error.code === 'commander.help') commandOf(program, args).outputHelp();
   }
   return exitCode;
+}
+
+/** Gives the command one connection, whose reader has read nothing yet and forgets its answers after each write. */
+function withOneReader(context: CommandContext): CommandContext {
+  let connection: Promise<Connection> | undefined;
+  async function connect(): Promise<Connection> {
+    // The import is dynamic so that a command without a cluster does not load the Kubernetes client.
+    const { withNewReader } = await import('../cluster/connection.ts');
+    return withNewReader(await context.connect());
+  }
+  return { ...context, connect: async () => await (connection ??= connect()) };
 }
 
 /**
@@ -111,7 +122,7 @@ function withUserTexts(
         screen.keepWhole(response);
         return response;
       };
-      return withNewReader({ ...connection, client: { ...connection.client, request } });
+      return { ...connection, client: { ...connection.client, request } };
     },
   };
 }
