@@ -98,7 +98,7 @@ describe('with the custom resources', () => {
       expect((await shell.plugin('policy list', { env })).stdout).toContain('web');
       const denied = await shell.plugin('policy protect web', { env });
       expect(denied.stderr).toMatch(
-        /^warning: protect mode denies [^]*\nError from server \(Forbidden\): workloadpolicies.* cannot update resource/,
+        /^warning: protect mode will deny [^]*\nError from server \(Forbidden\): workloadpolicies.* cannot update resource/,
       );
       expect(denied.stderr).toContain('kubectl auth can-i');
       expect(denied.code).toBe(1);
