@@ -147,7 +147,7 @@ function connectionText(error: Error): ErrorText {
   if (codes.includes('TimeoutError')) {
     return withRemedy(
       'the request to the server timed out',
-      prose`check the server address (${kubectl`cluster-info), or increase --request-timeout`}`,
+      prose`check the server address (${kubectl`cluster-info`}), or increase --request-timeout`,
     );
   }
   if (codes.includes('SyntaxError')) {

@@ -21,3 +21,11 @@ it('writes no suggested command as a plain string, which would lack options such
   expect(files.length).toBeGreaterThan(100);
   expect(literals).toEqual([]);
 });
+
+it('ends each command before its sentence goes on, because options such as --context are appended to it', () => {
+  const commandWithProse = /(?<![`\w])(?:kubectl|plugin|helm)`[\w -]*(?:\\`|\)|, )/;
+  const files = globSync('**/*.{ts,tsx}', { cwd: SOURCES }).filter((file) => !EXEMPT.test(file));
+  expect(files.filter((file) => commandWithProse.test(readFileSync(join(SOURCES, file), 'utf8')))).toEqual(
+    [],
+  );
+});

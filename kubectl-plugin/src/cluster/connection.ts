@@ -135,7 +135,7 @@ function checkOidcToken({ user }: Target): void {
   if (expirySeconds * 1_000 < clusterNowMs()) {
     throw new PluginError(
       'the token of auth-provider oidc has expired, and only kubectl can refresh it',
-      prose`run \`${kubectl`version\`, and then this command again`}`,
+      prose`run \`${kubectl`version`}\`, and then this command again`,
     );
   }
 }
