@@ -22,8 +22,8 @@ export interface ContainerCoverage {
   /** The names in the policy's `rulesByContainer` that no container has. */
   readonly unused: readonly string[];
   /**
-   * Whether the policy lacks the rules for the main containers, although it was written for them. This is false for a policy that
-   * was written only for an init container or an injected sidecar, as long as the pod has that container.
+   * Whether the policy lacks the rules for the main containers, although it was written for them. This is false for a
+   * policy that was written only for an init container or an injected sidecar, as long as the pod has that container.
    */
   readonly missesApplication: boolean;
 }
