@@ -17,7 +17,7 @@ import { installForeignResources } from '../../harness/chart/foreign-resources.t
 import { type HelmRunner, createHelmRunner } from '../../harness/chart/helm-runner.ts';
 import { renderChart, type RenderedObject } from '../../harness/chart/render-chart.ts';
 import { CHART } from '../../../tools/host/repository.ts';
-import { type Workload, workloadsOf } from '../../harness/chart/rendered-pods.ts';
+import { type Workload, workloadOf, workloadsOf } from '../../harness/chart/rendered-pods.ts';
 
 const NAMESPACE = 'runtime-enforcer';
 const RELEASE = 'runtime-enforcer';
@@ -167,6 +167,27 @@ describe(`on Kubernetes ${testedKubernetesVersion()}`, () => {
           await expect(admission).resolves.toBe(true);
         }
       }
+    });
+
+    it("has an agent's pod that agent.gate.resources adapts to a LimitRange", async () => {
+      const namespace = 'limited';
+      const { client } = plane.admin;
+      const min = { cpu: '10m', memory: '64Mi' };
+      await plane.serviceAccount(namespace, 'default');
+      await createObject(client, {
+        apiVersion: 'v1',
+        kind: 'LimitRange',
+        metadata: { name: 'containers', namespace },
+        spec: { limits: [{ type: 'Container', min }] },
+      });
+      const createPod = async (gate: object) => {
+        const { pod } = workloadOf(await render({ agent: { gate } }), 'agent');
+        const spec = { ...pod, serviceAccountName: 'default' };
+        const probe = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'agent', namespace }, spec };
+        return await createObject(client, probe, { dryRun: true });
+      };
+      await expect(createPod({})).rejects.toThrow('minimum memory usage per Container is 64Mi');
+      await expect(createPod({ resources: { requests: min, limits: min } })).resolves.toBeDefined();
     });
 
     /** Whether the API server admits a pod created from the workload's template. */
