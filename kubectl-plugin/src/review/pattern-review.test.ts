@@ -40,6 +40,7 @@ describe('the review of a pattern', () => {
     volumes: [
       { name: 'git', emptyDir: {} },
       { name: 'scripts', configMap: {} },
+      { name: 'tools', persistentVolumeClaim: { claimName: 'tools', readOnly: true } },
     ],
     containers: [
       {
@@ -49,6 +50,7 @@ describe('the review of a pattern', () => {
           { name: 'git', mountPath: '/srv/git' },
           { name: 'git', mountPath: '/checkout', readOnly: true },
           { name: 'scripts', mountPath: '/scripts/' },
+          { name: 'tools', mountPath: '/tools' },
         ],
       },
     ],
@@ -64,6 +66,7 @@ describe('the review of a pattern', () => {
     ['/srv/*/job', { runAsUser: 1000 }, ['/srv/git/']],
     ['/checkout/**', {}, []],
     ['/scripts/*.sh', {}, []],
+    ['/tools/*/job', {}, []],
     ['/opt/*/job', {}, ['/']],
     ['/opt/*/job', { readOnlyRootFilesystem: true }, []],
   ])('%s with %j reaches %j', (pattern, context, writable) => {

@@ -4,8 +4,8 @@ import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { reachesInto, type PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { isBroad, suggestPatterns } from '@runtime-enforcer/api/paths/pattern-suggestion';
 import { WORLD_WRITABLE } from '@runtime-enforcer/api/paths/world-writable';
-import { isObject } from '@runtime-enforcer/api/schema/validators';
 import { recordOf } from '../base/kube-types.ts';
+import { volumeMounts } from '../model/pod-volumes.ts';
 
 export interface ReviewedPattern {
   readonly containerName: string;
@@ -17,9 +17,6 @@ export interface ReviewedPattern {
   /** The writable directories in which the pattern can match a file. `/` stands for the root file system. */
   readonly writable: readonly string[];
 }
-
-/** The kinds of volumes that the kubelet always mounts read-only. */
-const READ_ONLY_VOLUMES = ['configMap', 'secret', 'projected', 'downwardAPI', 'image'];
 
 /**
  * Returns the risks of each pattern in `allowedPatterns`, and of each pattern that is suggested in place of listed
@@ -48,16 +45,12 @@ type Json = Readonly<Record<string, unknown>>;
 
 function writableDirectories(pattern: PathPattern, pod: Json, containerName: string): string[] {
   const container = containersOf(pod).get(containerName);
-  const readOnlyVolumes = objectsIn(pod['volumes']).filter((volume) =>
-    READ_ONLY_VOLUMES.some((kind) => kind in volume),
-  );
   const isWritable = new Map([
     ['/', container !== undefined && canWriteRoot(pod, container)],
     ...WORLD_WRITABLE.map((directory) => [directory, true] as const),
   ]);
-  for (const { name, mountPath, readOnly } of objectsIn(container?.['volumeMounts'])) {
-    const isReadOnly = readOnly === true || readOnlyVolumes.some((volume) => volume['name'] === name);
-    isWritable.set(String(mountPath).replace(/\/?$/, '/'), !isReadOnly);
+  for (const mount of volumeMounts(pod)) {
+    if (mount.container === containerName) isWritable.set(mount.path.replace(/\/?$/, '/'), mount.isWritable);
   }
   const directories = [...isWritable.keys()];
   // If the whole pattern lies within one mount, it does not matter whether the directories above it are writable.
@@ -73,8 +66,4 @@ function canWriteRoot(pod: Json, container: Json): boolean {
   const context = { ...recordOf(pod['securityContext']), ...recordOf(container['securityContext']) };
   const { readOnlyRootFilesystem, runAsNonRoot, runAsUser = 0 } = context;
   return readOnlyRootFilesystem !== true && runAsNonRoot !== true && runAsUser === 0;
-}
-
-function objectsIn(json: unknown): Json[] {
-  return Array.isArray(json) ? json.filter(isObject) : [];
 }
