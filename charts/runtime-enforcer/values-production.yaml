@@ -1,4 +1,4 @@
-# The values for production that suit every cluster. The guide "Run in production" (docs/guides/production.md)
+# The values for production that suit every cluster. The page "Installation" (docs/operate/install.md)
 # uses them, and lists the values that you must adapt to your cluster.
 agent:
   # The default recognizes Node.js by its file name. This value also covers an application that is packaged

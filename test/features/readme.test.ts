@@ -84,7 +84,7 @@ it("shows on the README's first screen only commands and lines that a section pl
   }
 });
 
-it.each(['README.md', 'docs/guides/production.md'])(
+it.each(['README.md', 'docs/operate/install.md'])(
   '%s checks the nodes with the image of this version',
   (page) => {
     expect(readFileSync(join(REPOSITORY, page), 'utf8')).toContain(

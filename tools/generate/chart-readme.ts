@@ -20,7 +20,7 @@ helm install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --crea
 The chart comes with two values files, which you pass to Helm with \`-f\`. If you install the chart from a
 registry, \`helm pull --untar\` gives you the files.
 
-- \`values-production.yaml\` has the values of the [guide for production](../../docs/guides/production.md) that
+- \`values-production.yaml\` has the values of the [installation for production](../../docs/operate/install.md) that
   suit every cluster.
 - \`values-kube-prometheus-stack.yaml\` turns on the alerts and the dashboard for kube-prometheus-stack.
 

@@ -24,7 +24,7 @@ sum by (state) (runtime_enforcer_workloads)
 \`\`\`
 
 This page lists the Prometheus metrics of the agent and the controller. For example, the query above counts the workloads
-in each state, such as protected or monitored. [Installation](../operate/install.md#monitoring) shows
+in each state, such as protected or monitored. [Installation](../operate/install-options.md#monitoring) shows
 how to collect the metrics, and the [runbooks](../runbooks.md) explain
 the alerts.
 

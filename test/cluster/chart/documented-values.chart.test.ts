@@ -22,6 +22,7 @@ it(
     const pages = globSync('docs/{reference,operate}/*.md', { cwd: REPOSITORY }).toSorted();
     expect(pages.filter((page) => findValues(page).length > 0)).toEqual([
       'docs/operate/gate.md',
+      'docs/operate/install-options.md',
       'docs/operate/install.md',
       'docs/reference/agent.md',
       'docs/reference/flags.md',

@@ -13,8 +13,10 @@ import { installForeignResources } from '../../harness/chart/foreign-resources.t
 import { renderChart } from '../../harness/chart/render-chart.ts';
 import { type PodSpec, workloadOf } from '../../harness/chart/rendered-pods.ts';
 
-const NEW_TOKEN = commandsOf('operate/install.md', only("Replace Prometheus's token"));
-const INSTALL = commandsOf('operate/install.md').filter((command) => !NEW_TOKEN.includes(command));
+const NEW_TOKEN = commandsOf('operate/install-options.md', only("Replace Prometheus's token"));
+const INSTALL = commandsOf('operate/install-options.md').filter((command) => !NEW_TOKEN.includes(command));
+const [WITH_CERT_MANAGER = 'false'] = commandsOf('operate/install-options.md', only('cert-manager'));
+const WITH_GENERATED_CERTIFICATES = `${WITH_CERT_MANAGER} --set certificates.mode=generated`;
 const UPGRADE = commandsOf('operate/upgrade.md', (page) => page.slice(0, page.indexOf('\n## ')));
 /** reference-examples.test.ts runs the section's command of the plugin. */
 const ROLLBACK = commandsOf('operate/upgrade.md', only('Rolling back')).filter((command) =>
@@ -84,7 +86,7 @@ describe('documented commands', () => {
   /** Installs the chart with more values, in a cluster that may have had the chart before. */
   async function install(values: string): Promise<void> {
     await writeImageValues('old');
-    await run(`${INSTALL.find((command) => command.includes('mode=generated')) ?? 'false'} --set ${values}`);
+    await run(`${WITH_GENERATED_CERTIFICATES} --set ${values}`);
   }
 
   it('work in the documented order', { timeout: 300_000 }, async () => {
@@ -95,15 +97,13 @@ describe('documented commands', () => {
         done.add(command);
       }
     };
-    const isInstallation = (command: string): boolean => command.startsWith('helm install ');
-    await run('kubectl create namespace runtime-enforcer');
-    await each(INSTALL.filter((command) => !isInstallation(command)));
+    await run(`kubectl apply -f ${join(REPOSITORY, 'docs/examples/namespace.yaml')}`);
+    await each(INSTALL.filter((command) => command !== WITH_CERT_MANAGER));
 
     await run('kubectl create namespace shop');
     const isCrdDeletion = (command: string): boolean => command.startsWith('kubectl delete crd ');
     const [upgrade = ''] = UPGRADE;
-    // Once per certificate mode.
-    for (const installation of INSTALL.filter(isInstallation)) {
+    for (const installation of [WITH_GENERATED_CERTIFICATES, WITH_CERT_MANAGER]) {
       await writeImageValues('old');
       await each([installation]);
       await writeImageValues('new');
@@ -172,7 +172,10 @@ describe('documented commands', () => {
   });
 
   it('find the policy labels that are left before an installation, also where no pod runs', async () => {
-    const [findLabels = 'false'] = commandsOf('operate/install.md', only('Look before you install'));
+    const [findLabels = 'false'] = commandsOf(
+      'operate/install-options.md',
+      only('Policy labels from an earlier installation'),
+    );
     await plane.serviceAccount('left', 'default');
     const label = { 'runtimeenforcer.kubewarden.io/policy': 'gone' };
     const template = JSON.stringify({ template: { metadata: { labels: label } } });

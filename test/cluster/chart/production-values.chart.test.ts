@@ -14,7 +14,7 @@ import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { CHART, REPOSITORY } from '../../../tools/host/repository.ts';
 
 const SHIPPED = parse(readFileSync(join(CHART, 'values-production.yaml'), 'utf8')) as object;
-const GUIDE = readFileSync(join(REPOSITORY, 'docs/guides/production.md'), 'utf8');
+const GUIDE = readFileSync(join(REPOSITORY, 'docs/operate/install.md'), 'utf8');
 
 it('denies with EACCES, and runs two controllers', async () => {
   const rendered = await renderChart({ values: SHIPPED });

@@ -157,5 +157,5 @@ describe.each(IMAGES)('the %s for %s', (name, architecture) => {
 });
 
 it("the manual gives Syft's option for the npm packages", async () => {
-  expect(await readFile('docs/operate/install.md', 'utf8')).toContain(SYFT_NPM_OPTION.join(' '));
+  expect(await readFile('docs/operate/install-options.md', 'utf8')).toContain(SYFT_NPM_OPTION.join(' '));
 });

@@ -11,8 +11,10 @@ import { STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { pageSections } from '../../harness/whole-cluster/page-player.ts';
 import { blocksOf, PageReader } from './page-reader.ts';
 
-const PAGE = 'guides/production.md';
-const SECTIONS = await pageSections(PAGE);
+const SECTIONS = [
+  ...(await pageSections('operate/install.md')),
+  ...(await pageSections('guides/production.md')),
+];
 const PLUGIN = 'kubectl runtime-enforcer';
 const SEEN = { timeout: STARTS_MS, interval: 3_000 };
 /** Every value of the Secret begins with this. */
@@ -133,12 +135,12 @@ beforeAll(async () => {
   const dist = join(cluster.user.directory, 'images/dist');
   await mkdir(dist, { recursive: true });
   await rename(await writeTestValues(cluster, { certificates: {} }), join(dist, 'values.yaml'));
-  const [values = ''] = await blocksOf(PAGE, 'yaml');
+  const [values = ''] = await blocksOf('operate/install.md', 'yaml');
   await reader.write('production.yaml', `${values}\nlearning: { commands: true }\n`);
 });
 
 it('installs, and records the shell commands', async () => {
-  await typeSections('Install', 'Report');
+  await typeSections('Check the nodes', 'Install the chart', 'Report');
   await writeSecret('1');
   const template = await readFile(join(import.meta.dirname, 'secret-users.yaml'), 'utf8');
   for (const [name, forms] of Object.entries(FORMS)) {

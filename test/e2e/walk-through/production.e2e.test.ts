@@ -1,4 +1,4 @@
-// Follows "Run in production" on a cluster that has a workload, and nothing of the product.
+// Follows "Installation" and "Run in production" on a cluster that has a workload, and nothing of the product.
 
 import { mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,11 +8,12 @@ import { scrapeController } from '../../harness/whole-cluster/controller-scrape.
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import { writeTestValues } from '../../harness/whole-cluster/installation.ts';
 import { STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
+import { pageSections } from '../../harness/whole-cluster/page-player.ts';
 import type { PlayedSection } from '../../harness/whole-cluster/played-document.ts';
 import { blocksOf, PageReader } from './page-reader.ts';
 import { readProductionGuide } from './production-guide.ts';
 
-const PAGE = 'guides/production.md';
+const INSTALLATION = await pageSections('operate/install.md');
 const { procedure: SECTIONS } = await readProductionGuide();
 const PLUGIN = 'kubectl runtime-enforcer';
 const REQUEST = 'kubectl get --raw /api/v1/namespaces/shop/services/web:8080/proxy/Rome';
@@ -61,13 +62,13 @@ beforeAll(async () => {
   const dist = join(cluster.user.directory, 'images/dist');
   await mkdir(dist, { recursive: true });
   await rename(await writeTestValues(cluster, { certificates: {} }), join(dist, 'values.yaml'));
-  const [values = ''] = await blocksOf(PAGE, 'yaml');
+  const [values = ''] = await blocksOf('operate/install.md', 'yaml');
   await reader.write('production.yaml', values);
   await reader.type('kubectl apply -f docs/examples/web.yaml');
   await reader.type('kubectl -n shop rollout status deployment/web');
 });
 
-it.each(SECTIONS.slice(0, 1))('$title', (section) => reader.play(section));
+it.each(INSTALLATION)('$title', (section) => reader.play(section));
 
 it('has a workload that starts a shell before any text is recorded', async () => {
   const preview = async (): Promise<string> => {
@@ -77,7 +78,7 @@ it('has a workload that starts a shell before any text is recorded', async () =>
   await expect.poll(preview, { timeout: STARTS_MS, interval: 10_000 }).toContain('violationArguments=Record');
 });
 
-it.each(SECTIONS.slice(1))('$title', (section) => play(section));
+it.each(SECTIONS)('$title', (section) => play(section));
 
 it('has changed the policy only with commands that the plugin has printed', () => {
   const printed = [...reader.printed.values()].join('\n');
