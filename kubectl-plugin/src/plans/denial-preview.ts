@@ -13,7 +13,7 @@ import { POLICIES, statusErrorOf } from '../cluster/objects.ts';
 import { type Denial, forecast } from '../forecast/forecast.ts';
 import { hasWiderRules } from '../forecast/workload-readiness.ts';
 import { type Needs, PODS_AND_OBJECTS, readNamespace, readNamespaces } from '../model/namespace-reader.ts';
-import { warnOfDenials } from '../views/advice/denial-warning.ts';
+import { warnOfDenials, warnOfUnlistable } from '../views/advice/denial-warning.ts';
 import { describeDisplaced } from '../views/violations/displaced-violations.ts';
 import { toWarnings } from './plan.ts';
 
@@ -47,9 +47,11 @@ export function listCopyChanges(
  */
 export async function warnOfChanges(reader: ApiClient, all: readonly PolicyChange[]): Promise<Warning[]> {
   const changes = all.filter(mayDenyMore);
+  const denials = await forecastChanges(reader, changes);
   return [
     ...warnOfGaps(changes.map(([stored]) => stored)),
-    ...warnOfDenials(await forecastChanges(reader, changes)),
+    ...warnOfDenials(denials),
+    ...warnOfUnlistable(denials),
   ];
 }
 

@@ -41,6 +41,29 @@ it("does not doubt the violation of an allow-list if the namespace's policy has 
   expect(preview).toMatch(/it is not known whether.*\n.*\n +\/usr\/bin\/early/);
 });
 
+it.each(['policy protect web'])(
+  '"%s" says if the shell commands of a workload vary too much for a rule',
+  async (line) => {
+    const cluster = await startCluster();
+    const executables = { imageFiles: 'All', shells: 'Deny', violationArguments: 'Record' };
+    const spec = { mode: 'monitor', rulesByContainer: { app: { executables } } };
+    await cluster.apply({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: 'web' }, spec });
+    const web = await cluster.deploy('web', { policy: 'web' });
+    async function previewAfter(...commands: string[]): Promise<string> {
+      for (const command of commands) web.exec('/usr/bin/dash', { command: ['sh', '-c', command] });
+      await cluster.untilQuiet();
+      await cluster.run('policy ack web --all --reason seen --wait');
+      return await cluster.run(`${line} --dry-run`);
+    }
+    const fixed = await previewAfter('df -k');
+    expect(fixed).toContain(WILL_DENY);
+    expect(fixed).not.toContain('vary');
+    expect(await previewAfter(`perl -e 'print "ann"'`, `perl -e 'print "bob"'`)).toContain(
+      'Deployment shop/web: these shell commands vary, and no rule can allow them safely',
+    );
+  },
+);
+
 describe('the removal of a path from an allow-list in protect mode', () => {
   async function warnOfRemoval(cluster: MemoryCluster, name: string, executable: string): Promise<string[]> {
     const target = { client: cluster.api.client, signal: new AbortController().signal };

@@ -2,6 +2,7 @@
 import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
 import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
+import { findUnlistable } from '../../advice/present-advice.ts';
 import { groupsOf } from '../../base/groups.ts';
 import { indentLine, type Line } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
@@ -35,6 +36,22 @@ export function warnOfDenials(denials: readonly Denial[]): Warning[] {
   return (['entrypoint', 'certain', 'uncertain'] as const).flatMap((kind) => {
     const some = byHeading[kind];
     return some === undefined ? [] : { warning: HEADINGS[kind], details: listByPlace(some).map(indentLine) };
+  });
+}
+
+/** Warns of the workloads whose denied shell commands vary so much that no rule can allow them. */
+export function warnOfUnlistable(denials: readonly Denial[]): Warning[] {
+  const byWorkload = groupsOf(
+    denials.filter(isNew),
+    (each) => `${each.workload.title} ${each.policy.metadata.name}`,
+  );
+  return byWorkload.flatMap((own) => {
+    const [{ workload, policy }] = own;
+    const why = findUnlistable(
+      policy,
+      own.flatMap((each) => (each.source === 'violation' ? each.exec : [])),
+    );
+    return why === undefined ? [] : { warning: `${workload.title}: ${why}` };
   });
 }
 
