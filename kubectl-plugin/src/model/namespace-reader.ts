@@ -4,6 +4,8 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import { isCustomKind, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import { isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Pod } from '../base/kube-types.ts';
@@ -11,6 +13,7 @@ import { oncePerObject } from '../base/memoize.ts';
 import { type AgentFacts, findAgents, findInstallation } from '../cluster/agent-standings.ts';
 import {
   errorsOf,
+  findObject,
   ignoreForbidden,
   listObjects,
   orError,
@@ -22,7 +25,7 @@ import {
   type TypedResource,
 } from '../cluster/objects.ts';
 import { readPodOwners } from '../cluster/pod-owners.ts';
-import { WORKLOADS } from '../cluster/workloads.ts';
+import { type WorkloadResource, WORKLOADS } from '../cluster/workloads.ts';
 import type { WorkloadContainer } from '../evidence/narrow-scope.ts';
 import { findContainerEvents, withGateRefusals } from './container-events.ts';
 import { Namespace, type NamespaceContents, type PlacedContainer, refOfProposal } from './namespace.ts';
@@ -245,9 +248,38 @@ export async function withImageReasons<Exec extends PlacedContainer>(
   namespace: string,
   execs: readonly Exec[],
 ): Promise<(Exec & Pick<WorkloadContainer, 'imageReason'>)[]> {
-  if (execs.length === 0) return [];
-  const origins = await readNamespace(client, namespace, PODS_AND_OBJECTS);
+  const wanted = execs.map(({ workloadKind = '', workloadName = '' }) => ({
+    kind: workloadKind,
+    name: workloadName,
+  }));
+  const origins = await readOrigins(client, namespace, wanted);
   return execs.map((exec) => origins.place(exec));
+}
+
+/**
+ * Reads only the objects that show how the `wanted` workloads are created. If the user may not list a kind of workload,
+ * the wanted objects of that kind are fetched by name.
+ */
+export async function readOrigins(
+  client: ApiClient,
+  namespace: string,
+  wanted: readonly WorkloadReference[],
+): Promise<Pick<Namespace, 'originOf' | 'place'>> {
+  // Only its pods and its Jobs show how a custom resource runs.
+  const hasCustomKind = wanted.some(({ kind }) => isCustomKind(kind));
+  async function read(resource: WorkloadResource) {
+    const names = new Set(wanted.filter(({ kind }) => kind === resource.kind).map(({ name }) => name));
+    if (names.size === 0 && !(hasCustomKind && resource.kind === 'Job')) return [];
+    const find = async (name: string) =>
+      await findObject(client, resource, { namespace, name }).catch(ignoreForbidden);
+    const found =
+      (await listObjects(client, resource, namespace, workloadSelector(resource)).catch(ignoreForbidden)) ??
+      (await Promise.all([...names].filter((name) => isDnsSubdomain(name)).map(find)));
+    return found.flatMap((object) => (object ? toWorkloadObject(object, resource) : []));
+  }
+  const objects = (await Promise.all(WORKLOADS.map(read))).flat();
+  const pods = hasCustomKind ? await listObjects(client, PODS, namespace).catch(ignoreForbidden) : undefined;
+  return new Namespace({ name: namespace, objects, pods });
 }
 
 /** Returns the pod spec of a proposal's workload, or undefined if that workload was not listed. */

@@ -1,4 +1,5 @@
 // The next run, revision or namespace has another name, and an exception can outlive what it was written for.
+import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
 import type { MemoryWorkload } from '../../harness/memory-cluster/memory-workload.ts';
@@ -99,6 +100,19 @@ it.each(['scaled down', 'deleted'])('serves the next revision, when the first is
   await round(cluster);
   const third = await start('api-00003');
   expect([third.exec(...library), isProtected(third)]).toEqual(['allowed', true]);
+});
+
+it.each([
+  ['an operator', toOwner('Revision', 'api'), `--image ${IMAGE}`],
+  ['nobody', undefined, '--workload deployment/api'],
+])('knows that %s owns a Deployment, if the user may get but not list it', async (_, owner, scope) => {
+  const cluster = await startRecording();
+  (await cluster.deploy('api', { containers, ...(owner && { owner }) })).exec(...TASK);
+  await cluster.untilQuiet();
+  cluster.api.intercept = (_moment, { path }) => {
+    if (path.endsWith('/shop/deployments')) throw new ApiError(path, 403, { reason: 'Forbidden' });
+  };
+  expect(findCommands(await cluster.run('violations'), 'policy set').join()).toContain(scope);
 });
 
 it('names the image in the remedy for an injected sidecar', async () => {

@@ -25,7 +25,7 @@ import {
 import { remedyCommand } from '../../views/advice/violation-remedies.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
+import { readOrigins } from '../../model/namespace-reader.ts';
 
 /**
  * Describes which containers each new exception covers at present. If the user may list pods and policies, it warns if
@@ -71,7 +71,7 @@ async function readOrigin(
   namespace: string,
   workload: WorkloadReference,
 ): Promise<WorkloadOrigin> {
-  return (await readNamespace(client, namespace, PODS_AND_OBJECTS)).originOf(workload);
+  return (await readOrigins(client, namespace, [workload])).originOf(workload);
 }
 
 /**

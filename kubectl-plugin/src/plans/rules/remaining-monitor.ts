@@ -24,7 +24,7 @@ import { indentLine, type Message } from '../../base/line.ts';
 import { anyPolicyOf } from '../../cluster/objects.ts';
 import { joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { fetchCheckedContainers, findCovered } from '../../model/exception-coverage.ts';
-import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
+import { readOrigins } from '../../model/namespace-reader.ts';
 import type { Shortfall } from '../plan.ts';
 import { clusterWords } from '../protect/namespace-policy.ts';
 import { toProtectCommand } from '../steps/step.ts';
@@ -82,8 +82,7 @@ async function listSubjects(
   if (covered.length > 0) return { subjects: covered, areGuessed: false };
   const { workload } = scope;
   const origin =
-    workload &&
-    (await readNamespace(client, namespace, PODS_AND_OBJECTS).catch(ignoreApiError))?.originOf(workload);
+    workload && (await readOrigins(client, namespace, [workload]).catch(ignoreApiError))?.originOf(workload);
   const all = origin?.containers ?? [...writtenRules(policy.spec).keys()];
   const names = scope.container === undefined ? all : [scope.container];
   const subjects = names.map((container) => ({ container, workload, image: scope.image }));
