@@ -51,6 +51,20 @@ it('notices a rule that was added while no controller ran', async () => {
   expect(await preview()).toContain(WARNING);
 });
 
+it.each([
+  ['mode', { mode: 'protect' }],
+  ['exceptions', { exceptions: [{ container: 'app', executables: { allowed: ['/usr/bin/env'] } }] }],
+])('keeps counting a start if only the %s changed while no controller ran', async (_, spec) => {
+  const { cluster, preview } = await startScene();
+  cluster.api.webhooks = [];
+  await cluster.controller.stop();
+  await sync(cluster, RULES, spec);
+  await cluster.controller.start();
+  await cluster.untilQuiet();
+  await sync(cluster, RULES, { ...spec, mode: 'monitor' });
+  expect(await preview()).not.toContain(WARNING);
+});
+
 it('notices a rule that the plugin adds', async () => {
   const { cluster, preview } = await startScene();
   await cluster.run('policy set web app shells=Deny');

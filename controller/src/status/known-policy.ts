@@ -8,7 +8,7 @@ import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/fiel
 import { pickAuthorAnnotations } from '@runtime-enforcer/api/policy/exceptions/authorship';
 import { digestInSteps } from '@runtime-enforcer/api/policy/policy-digest';
 import type { SpecReading } from './merging/merge-status.ts';
-import { differsOnlyInExceptions } from '@runtime-enforcer/api/status/nodes/observed-rules';
+import { differsOnlyInExceptions, hasObservedRules } from '@runtime-enforcer/api/status/nodes/observed-rules';
 import { addLosses } from '@runtime-enforcer/api/status/violations/lost-evidence';
 import {
   findLossesOfEdit,
@@ -154,12 +154,14 @@ function* findStricterEdits(
   previous: KnownPolicy | undefined,
 ): Steps<StricterEdits> {
   const isKnown = previous !== undefined && previous.object.metadata.uid === object.metadata.uid;
+  const { spec } = policy;
   // If the cache has no version to compare with and the status describes an older spec, there was an edit that this
-  // controller did not see. That edit is assumed to have made the policy stricter.
+  // controller did not see. That edit is assumed to have made the policy stricter, unless it only changed the mode or
+  // the exceptions. In a policy for all pods, even the removal of an exception must be recorded as a loss.
   if (!isKnown && !hasUnseenEdit(policy, observedVersionOf(object))) return NO_EDITS;
+  if (!isKnown && spec.binding.allPods !== true && hasObservedRules(spec, statusOf(object))) return NO_EDITS;
   const earlier = isKnown ? previous : NO_EDITS;
   const before = isKnown ? previous.policy?.spec : undefined;
-  const { spec } = policy;
   const now = new Date().toISOString();
   const rulesSince = (yield* restartsMonitoring(before, spec)) ? now : earlier.rulesSince;
   if (spec.binding.allPods !== true) return { narrowings: [], rulesSince };

@@ -1,8 +1,8 @@
 /**
  * Writes and reads `status.observedRules`, which holds digests of a policy's rules and of each of its exceptions. Many
  * workloads share one policy, and most edits only change an exception for one of them. The digests show that the other
- * workloads are not affected, so they do not become "not confirmed" while the edit reaches the nodes. The field is
- * omitted while no exceptions are involved.
+ * workloads are not affected, so they do not become "not confirmed" while the edit reaches the nodes. They also show
+ * a new leader whether an edit that no controller has seen changed the rules.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -12,9 +12,14 @@ import {
   fingerprint,
 } from '../../policy/exceptions/exceptions.ts';
 import { policyDigest } from '../../policy/policy-digest.ts';
+import { POLICY_MODES } from '../../resources/container-rules.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../../resources/workload-policy.ts';
-import { MAX_OBSERVED_EXCEPTIONS, type ObservedRules } from '../../resources/workload-policy-status.ts';
+import {
+  MAX_OBSERVED_EXCEPTIONS,
+  type ObservedRules,
+  type WorkloadPolicyStatus,
+} from '../../resources/workload-policy-status.ts';
 import type { Writable } from '../../base/writable.ts';
 
 type Summary = Pick<ObservedRules, 'digest' | 'exceptions'>;
@@ -24,7 +29,7 @@ const summaries = new WeakMap<WorkloadPolicySpec, Summary>();
 
 /**
  * Returns `status.observedRules`, which holds digests of a policy's rules and of each of its exceptions. Returns
- * undefined if neither `spec` nor `previous` has exceptions, or if either has more than `MAX_OBSERVED_EXCEPTIONS`.
+ * undefined if `spec` or `previous` has more than `MAX_OBSERVED_EXCEPTIONS` exceptions.
  * @param previous the earlier spec that some nodes still enforce. Pass it only if it differs from `spec` in nothing but
  * its exceptions.
  */
@@ -34,11 +39,16 @@ export function toObservedRules(
   previous: WorkloadPolicySpec | undefined,
 ): ObservedRules | undefined {
   const most = Math.max(spec.exceptions?.length ?? 0, previous?.exceptions?.length ?? 0);
-  if (most === 0 || most > MAX_OBSERVED_EXCEPTIONS) return undefined;
+  if (most > MAX_OBSERVED_EXCEPTIONS) return undefined;
   const observed = { generation, ...summarize(spec) };
   return previous === undefined
     ? observed
     : { ...observed, previousExceptions: summarize(previous).exceptions };
+}
+
+/** Whether the status shows that, apart from its mode and its exceptions, the policy had these rules already. */
+export function hasObservedRules(spec: WorkloadPolicySpec, { observedRules }: WorkloadPolicyStatus): boolean {
+  return POLICY_MODES.some((mode) => summarize({ ...spec, mode }).digest === observedRules?.digest);
 }
 
 export function differsOnlyInExceptions(one: WorkloadPolicySpec, other: WorkloadPolicySpec): boolean {
