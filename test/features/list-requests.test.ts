@@ -109,3 +109,15 @@ it("protect cluster lists pods once, and takes the product's own pods from that 
   const lists = await recordLists(await startShop(), 'protect cluster --restrict --mode protect --dry-run');
   expect(lists.filter(({ resource }) => resource === 'pods')).toEqual([{ resource: 'pods', limits: [] }]);
 });
+
+it("promote lists a namespace's policies once, although it writes several proposals", async () => {
+  const cluster = await startCluster({ learning: true });
+  for (const name of ['web', 'db', 'cache']) await cluster.deploy(name);
+  await cluster.untilQuiet();
+  const lists = await recordLists(cluster, 'promote --all --deny-drift');
+  const whole = lists.filter(
+    ({ resource, limits }) => resource === 'workloadpolicies' && limits.length === 1,
+  );
+  expect(whole).toEqual([{ resource: 'workloadpolicies', limits: ['in shop'] }]);
+  expect(cluster.policy('deploy-cache')).toHaveProperty('spec.defaultRules');
+});

@@ -1,6 +1,7 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
+import { ClusterReader } from '../cluster/cluster-reader.ts';
 import { type CommandOptions, modeOf } from '../cluster/command-context.ts';
 import { listObjects, proposalOf, PROPOSALS } from '../cluster/objects.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
@@ -35,12 +36,14 @@ export const promote = createWriteCommand(PROMOTING, async ({ terminal, connect 
     );
   if (promotion.policyName !== undefined && operands.length !== 1)
     throw new UsageError('--name requires exactly one proposal');
-  const wanted = operands.map(proposalName);
+  const wanted = [...new Set(operands.map(proposalName))];
   const connection = await connect();
-  const { reader, namespace } = connection;
+  const { client, namespace } = connection;
+  // The connection's own reader forgets its lists at each write, so each proposal would list all policies again.
+  const reader = new ClusterReader(client);
   const listed = wanted.length > 0 ? [] : await listObjects(reader, PROPOSALS, namespace, selector);
   const parts = [...wanted, ...listed.map(({ metadata }) => metadata.name)].map(
-    (name) => async () => await planPromotion(connection, { ...promotion, name }),
+    (name) => async () => await planPromotion({ ...connection, reader }, { ...promotion, name }),
   );
   if (parts.length > 1) return { parts };
   return (await parts[0]?.()) ?? { notes: [`No proposals found in namespace ${quote(namespace)}.`] };
