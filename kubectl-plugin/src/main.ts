@@ -1,6 +1,6 @@
-import type { Connection } from './cluster/connection.ts';
+import type { PlainConnection } from './cluster/connection.ts';
 import type { KubeFlags } from './cluster/kube-flags.ts';
-import type { CommandContext } from './cluster/command-context.ts';
+import type { PlainContext } from './cluster/command-context.ts';
 import { reportError } from './base/error-text.ts';
 import { EXIT_OK, type ExitCode } from './base/exit-code.ts';
 import { runProgram } from './cli/program.ts';
@@ -22,8 +22,8 @@ const outputClosed = new AbortController();
 /** Runs the plugin and returns its exit code. Commands and the API client are imported on demand, for a fast start. */
 async function main(args: readonly string[]): Promise<ExitCode> {
   const terminal = createTerminal();
-  const connections: Connection[] = [];
-  const open = (flags: KubeFlags): CommandContext => createContext(terminal, flags, connections);
+  const connections: PlainConnection[] = [];
+  const open = (flags: KubeFlags): PlainContext => createContext(terminal, flags, connections);
   try {
     if ([process.argv0, process.argv[1] ?? ''].some((name) => WPGEN.test(name))) {
       interruption().addEventListener('abort', () => process.exit(WPGEN_INTERRUPTED));
@@ -44,7 +44,7 @@ async function main(args: readonly string[]): Promise<ExitCode> {
   }
 }
 
-function createContext(shared: Terminal, flags: KubeFlags, connections: Connection[]): CommandContext {
+function createContext(shared: Terminal, flags: KubeFlags, connections: PlainConnection[]): PlainContext {
   const { terminal, noteOfServer } = withoutRepeatedWarnings(shared);
   return {
     terminal,

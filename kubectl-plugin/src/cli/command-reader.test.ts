@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { Printer } from '../base/line.ts';
-import { ClusterReader } from '../cluster/cluster-reader.ts';
 import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
 import { listObjects, PODS } from '../cluster/objects.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
@@ -18,7 +17,7 @@ it('lets a command see its own write, also without a terminal', async () => {
   };
   const subcommands = [{ name: 'remove', summary: '', load: () => Promise.resolve(run) }];
   const { client } = cluster.api;
-  const context = { connect: () => Promise.resolve({ client, reader: new ClusterReader(client) }) };
+  const context = { connect: () => Promise.resolve({ client }) };
   await runProgram(
     { name: 'plugin', summary: '', subcommands },
     ['remove'],

@@ -4,7 +4,7 @@ import { Command, CommanderError, Option } from 'commander';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { KUBE_FLAGS, type KubeFlags } from '../cluster/kube-flags.ts';
-import { type CommandContext, createCommandOptions } from '../cluster/command-context.ts';
+import { type CommandContext, createCommandOptions, type PlainContext } from '../cluster/command-context.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import { toClusterOptions } from '../cluster/cluster-options.ts';
@@ -23,7 +23,7 @@ export async function runProgram(
   root: CommandSpec,
   given: readonly string[],
   terminal: Pick<Terminal, 'write' | 'printer' | 'screen'>,
-  openContext: (flags: KubeFlags) => CommandContext,
+  openContext: (flags: KubeFlags) => PlainContext,
 ): Promise<ExitCode> {
   const args = normalizeArguments(given, root);
   let exitCode: ExitCode = EXIT_OK;
@@ -89,7 +89,7 @@ export async function runProgram(
 }
 
 /** Gives the command one connection, whose reader has read nothing yet and forgets its answers after each write. */
-function withOneReader(context: CommandContext): CommandContext {
+function withOneReader(context: PlainContext): CommandContext {
   let connection: Promise<Connection> | undefined;
   async function connect(): Promise<Connection> {
     // The import is dynamic so that a command without a cluster does not load the Kubernetes client.
@@ -105,10 +105,10 @@ function withOneReader(context: CommandContext): CommandContext {
  * it the API server's response to each request, but not the events of a watch.
  */
 function withUserTexts(
-  context: CommandContext,
+  context: PlainContext,
   { screen }: Pick<Terminal, 'screen'>,
   operands: readonly string[],
-): CommandContext {
+): PlainContext {
   if (screen === undefined) return context;
   // `keepWhole` protects a text from being split across lines. For an operand such as `allowedShellCommands+=TEXT`,
   // messages print only TEXT, so remove the part before TEXT.

@@ -1,15 +1,15 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import type { Connection } from './connection.ts';
+import type { Connection, PlainConnection } from './connection.ts';
 import type { KubeFlags } from './kube-flags.ts';
 import type { ExitCode } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 
-export interface CommandContext {
+export interface CommandContext<Connected extends PlainConnection = Connection> {
   readonly terminal: Terminal;
   readonly flags: KubeFlags;
-  /** Creates a connection to the API server. Each call creates a new one, and all are closed when the command ends. */
-  readonly connect: () => Promise<Connection>;
+  /** Returns a connection to the API server, which is closed when the command ends. */
+  readonly connect: () => Promise<Connected>;
   /** Returns the current time by the API server's clock. Before the first response, it uses the local clock. */
   readonly now: () => Date;
   /**
@@ -18,6 +18,9 @@ export interface CommandContext {
    */
   readonly interruption: () => AbortSignal;
 }
+
+/** The context as the process provides it, before a command gets its reader. */
+export type PlainContext = CommandContext<PlainConnection>;
 
 /**
  * The function that implements a command. It returns the exit code, where undefined means success. An error that it

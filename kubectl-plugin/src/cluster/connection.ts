@@ -53,6 +53,9 @@ export interface Connection {
   close(): Promise<void>;
 }
 
+/** A connection to which no command has added its reader yet. */
+export type PlainConnection = Omit<Connection, 'reader'>;
+
 export interface ConnectionOptions {
   readonly flags: KubeFlags;
   /** Prints a line for the user. It receives the API server's warnings, and with `-v 6` a line for each request. */
@@ -65,7 +68,7 @@ export interface ConnectionOptions {
  * Creates the API client without sending a request. Throws if the kubeconfig cannot be read, if the kubeconfig or a
  * flag is invalid, or if an `oidc` token needs to be refreshed.
  */
-export function connect(options: ConnectionOptions): Connection {
+export function connect(options: ConnectionOptions): PlainConnection {
   // The HTTP client undici has a parser in WebAssembly, which V8 optimizes in the background. Node would wait for that
   // work before it exits, so these flags turn the optimization off.
   setFlagsFromString('--no-wasm-tier-up --no-wasm-dynamic-tiering');
@@ -92,7 +95,6 @@ export function connect(options: ConnectionOptions): Connection {
   const client = withRequestOptions(createApiClient(pool, warnOnce, observeServerTime), options, credentials);
   return {
     client,
-    reader: new ClusterReader(client),
     namespace: target?.namespace ?? flags.namespace ?? ownNamespace(),
     contextName: target?.contextName,
     close: async () => await pool.close(),
@@ -103,7 +105,7 @@ export function connect(options: ConnectionOptions): Connection {
  * Returns the connection with a reader that has read nothing yet. The reader forgets its answers after each write of
  * the returned client, except a dry run.
  */
-export function withNewReader(connection: Omit<Connection, 'reader'>): Connection {
+export function withNewReader(connection: PlainConnection): Connection {
   const { client } = connection;
   const reader = new ClusterReader(client);
   const request: ApiClient['request'] = async (given) => {

@@ -8,7 +8,6 @@ import { createColors, createScreen, formatLine, withoutRepeatedWarnings } from 
 import { runProgram } from '../cli/program.ts';
 import { ROOT } from '../cli/root-command.ts';
 import { clusterNow } from '../base/cluster-clock.ts';
-import { ClusterReader } from '../cluster/cluster-reader.ts';
 
 /** The namespace of the context. */
 export const NAMESPACE = 'shop';
@@ -60,7 +59,6 @@ export async function runPlugin(words: readonly string[], surroundings: Surround
       connect: () =>
         Promise.resolve({
           client,
-          reader: new ClusterReader(client),
           namespace: flags.namespace ?? NAMESPACE,
           close: () => Promise.resolve(),
         }),

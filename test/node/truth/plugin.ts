@@ -3,7 +3,7 @@ import { reportError } from '../../../kubectl-plugin/src/base/error-text.ts';
 import { createTerminal, type Terminal } from '../../../kubectl-plugin/src/base/terminal.ts';
 import { runProgram } from '../../../kubectl-plugin/src/cli/program.ts';
 import { ROOT } from '../../../kubectl-plugin/src/cli/root-command.ts';
-import { connect, type Connection } from '../../../kubectl-plugin/src/cluster/connection.ts';
+import { connect, type PlainConnection } from '../../../kubectl-plugin/src/cluster/connection.ts';
 import type { View } from '../../../kubectl-plugin/src/ui/server/views.ts';
 import type { CommandResult } from '../../harness/plugin/plugin-runner.ts';
 
@@ -19,7 +19,7 @@ export interface Plugin {
 }
 
 export async function startPlugin(kubeconfig: string): Promise<Plugin> {
-  const connections = new Map<string, Connection>();
+  const connections = new Map<string, PlainConnection>();
   const stopped = new AbortController();
 
   async function run(line: string, onOutput?: (text: string) => void): Promise<CommandResult> {

@@ -3,7 +3,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { listOf, ownerOf, textOf, type Unchecked, uncheckedPolicy } from '../../base/kube-types.ts';
 import type { CompletionSource } from '../../base/option-spec.ts';
-import type { Connection } from '../../cluster/connection.ts';
+import { type Connection, type PlainConnection, withNewReader } from '../../cluster/connection.ts';
 import {
   getObject,
   listObjects,
@@ -25,8 +25,9 @@ type ClusterSource = Exclude<CompletionSource, 'contexts' | 'clusters' | 'users'
 export async function clusterCandidates(
   source: ClusterSource,
   { operands }: Pick<Completable, 'operands'>,
-  connection: Connection,
+  plainConnection: PlainConnection,
 ): Promise<readonly Candidate[]> {
+  const connection = withNewReader(plainConnection);
   const { client, namespace } = connection;
   const names = async <T extends KubeObject>(resource: NamedResource<T>, describe: (object: T) => string) =>
     (await listObjects(client, resource, namespace))

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import type { CommandContext } from '../../cluster/command-context.ts';
-import { type Connection, withNewReader } from '../../cluster/connection.ts';
 import { ROOT } from '../root-command.ts';
 import { complete } from './complete.ts';
 
@@ -15,7 +14,7 @@ function context(paths: readonly string[]): CommandContext {
     status: { violations },
   };
   const request = async () => await Promise.resolve(policy);
-  const connection = withNewReader({ client: { request }, namespace: 'shop' } as unknown as Connection);
+  const connection = { client: { request }, namespace: 'shop' };
   return { connect: async () => await Promise.resolve(connection) } as unknown as CommandContext;
 }
 

@@ -1,7 +1,7 @@
 // This file implements shell completion. kubectl runs the script that the command `completion` prints, and that script
 // runs the plugin with `__complete` and the typed words. kubectl expects the answer in the format of the cobra library.
 import type { KubeFlags } from '../../cluster/kube-flags.ts';
-import type { CommandContext } from '../../cluster/command-context.ts';
+import type { PlainContext } from '../../cluster/command-context.ts';
 import { isPlainWord } from '../../base/shell-word.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { type Candidate, completable, type Completable } from './command-line.ts';
@@ -23,7 +23,7 @@ const SPECIAL = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 export async function complete(
   words: readonly string[],
   root: CommandSpec,
-  openContext: (flags: KubeFlags) => CommandContext,
+  openContext: (flags: KubeFlags) => PlainContext,
 ): Promise<string> {
   const found = completable(words, root);
   if (found.source === 'files') return FILES;
@@ -38,7 +38,7 @@ export async function complete(
 
 async function candidatesOf(
   found: Completable,
-  openContext: (flags: KubeFlags) => CommandContext,
+  openContext: (flags: KubeFlags) => PlainContext,
 ): Promise<readonly Candidate[]> {
   const { source } = found;
   if (source === undefined || source === 'files') return [];
