@@ -46,6 +46,16 @@ function runs(settings: Settings, command: readonly string[]): boolean {
   return decidePath(toProtectingRules(executables), SHELL, { caller: '/app', command }).outcome === 'allowed';
 }
 
+it.each([
+  [['/data/archive/a.csv', '/data/archive/b.csv'], '/data/archive/{}{}'],
+  [['/data/archive/old/2026-12-24.csv'], '/data/archive/old/{}{}'],
+  [['/data/archive/a.csv', '/data/export/b.csv'], '/data/{}{}'],
+  [['/data/archive/2026/daily/a.csv', '/data/archive/2026/daily/b.csv'], '/data/archive/{}{}'],
+  [['/data/user7/a.csv', '/data/user7/b.csv'], '/data/{}{}'],
+])('keeps the lasting directories that %j share', (paths, expected) => {
+  expect(entriesFor(paths.map((path) => `gzip ${path}`))).toEqual([`gzip ${expected}`]);
+});
+
 describe('a text without a varying argument stays constant', () => {
   it.each([
     [
@@ -145,7 +155,7 @@ describe('an argument that varies, or that holds a date or a generated name, bec
     [PING, PINGS],
     ['gzip /data/{}{}', ['gzip /data/a.csv', "gzip '/data/b c.csv'"]],
     ['gzip {}{}', ['gzip /data/a.csv', 'gzip /logs/a.csv']],
-    ['gzip /backup/{}{}', ['gzip /backup/shop/2026-12-24.sql']],
+    ['gzip /backup/shop/{}{}', ['gzip /backup/shop/2026-12-24.sql']],
     ['gzip {}{}', ['gzip 2026/12/a.sql']],
     ['cat /tmp/{}{}', ['cat /tmp/job-x7Kq2P.json']],
     ['cat /tmp/{}{}', ['cat /tmp/worker-104.pid']],
