@@ -385,3 +385,14 @@ describe('an unlisted shell that needs only its place in allowedInScripts', () =
     expect([start(TEXT), start('id')]).toEqual(['allowed', 'denied']);
   });
 });
+
+it('does not describe a violation in explain if none is stored', async () => {
+  const cluster = await startCluster();
+  await cluster.run('protect cluster --restrict');
+  await cluster.run("policy set only-images '*' violationArguments=Record -A --wait");
+  await cluster.deploy('web');
+  const printed = await cluster.run('explain deploy/web /usr/bin/dash --caller /app/server', { exitCode: 3 });
+  expect(printed).toContain('No violation is stored');
+  expect(printed).not.toContain('this violation');
+  expect(printed).toContain('pass it to "explain" after "--"');
+});

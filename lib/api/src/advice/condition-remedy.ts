@@ -128,8 +128,14 @@ export function describeMissingCommand(
   rules: Settings | undefined,
   similar: readonly CountedViolation[],
 ): string | undefined {
-  if (exec.arguments === undefined && isEnabled(rules, 'violationArguments'))
-    return 'this violation has no arguments, because it occurred before arguments were recorded, or exceeded the limits of the recording. If you know the command, pass it to "explain" after "--"';
+  if (exec.arguments === undefined && isEnabled(rules, 'violationArguments')) {
+    // An exec without a reason is no violation, but only a user's question.
+    const unknown =
+      exec.reason === undefined
+        ? 'the answer depends on the command, which was not given'
+        : 'this violation has no arguments, because it occurred before arguments were recorded, or exceeded the limits of the recording';
+    return `${unknown}. If you know the command, pass it to "explain" after "--"`;
+  }
   const listed = listCommand(exec, rules, similar);
   return typeof listed === 'string' ? listed : undefined;
 }
