@@ -15,6 +15,7 @@ import {
   uncheckedPolicy,
 } from '../base/kube-types.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
+import { findInstallation } from '../cluster/agent-standings.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import {
   getObject,
@@ -65,6 +66,9 @@ function createListCommand(resource: NamedResource, columns: Columns): RunComman
       ? [{ title: 'NAMESPACE', cell: (object) => object.metadata.namespace ?? '' }]
       : [];
     if (format.kind === 'table') {
+      // The statuses outlast an uninstallation, and would still say that the policies are loaded on all nodes.
+      const { outage } = resource === POLICIES && objects.length > 0 ? await findInstallation(reader) : {};
+      if (outage !== undefined) terminal.note(`warning: ${outage}`);
       printRows(terminal, format, {
         rows: objects,
         columns: [...place, ...(await columns({ client: reader, namespace: scope, objects, now: now() }))],

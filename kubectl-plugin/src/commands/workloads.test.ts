@@ -157,6 +157,8 @@ it('calls no workload protected after the product was uninstalled', async () => 
   const { stdout, stderr } = await cluster.run('workloads -o csv');
   expect(stdout).toContain('cart,0,unknown');
   expect(stderr).toContain('no agent and no controller');
+  expect((await cluster.run('policy list')).stderr).toContain('no agent and no controller');
+  expect((await createShop().run('policy list')).stderr).toBe('');
 });
 
 it('calls no workload protected while its agent is terminating, although that is still ready', async () => {
