@@ -1,3 +1,4 @@
+import { truncate } from '@runtime-enforcer/api/base/truncate';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
@@ -19,6 +20,9 @@ import { parseOutputFormat, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
 import { fetchCheckedContainers, findCovered } from '../model/exception-coverage.ts';
 
+/** The length to which CHANGE is cut in a pipe. One exception can list many shell commands, and would widen every row. */
+const MAX_PIPED_CHANGE = 60;
+
 interface ExceptionRow extends ListedException {
   /** The number of containers that the exception covers now. It is absent if the user may not list pods. */
   readonly containers?: number;
@@ -33,17 +37,17 @@ function describeCount({ containers }: ExceptionRow): string {
   return containers === 0 ? 'none' : String(containers ?? 'unknown');
 }
 
-const createColumns = (nowMs: number): readonly Column<ExceptionRow>[] => [
+function describeChange({ until: _shown, ...exception }: ListedException): string {
+  return describeException(exception);
+}
+
+const createColumns = (nowMs: number, maxChange: number): readonly Column<ExceptionRow>[] => [
   { title: 'POLICY', cell: ({ policy, trial }) => (trial ? `${policy} (trial)` : policy) },
   { title: 'COVERS', overflow: 'note', cell: describeScope },
   { title: 'GRANTED BY', overflow: 'verbatim', cell: ({ grantedBy = 'not recorded' }) => grantedBy },
   { title: 'ENDS', cell: (row) => describeEnd(row, nowMs) },
   { title: 'REASON', overflow: 'shorten', cell: ({ reason = '' }) => reason },
-  {
-    title: 'CHANGE',
-    overflow: 'verbatim',
-    cell: ({ until: _shown, ...exception }) => describeException(exception),
-  },
+  { title: 'CHANGE', overflow: 'verbatim', cell: (row) => truncate(describeChange(row), maxChange) },
   { title: 'CONTAINERS', cell: describeCount },
 ];
 
@@ -88,13 +92,20 @@ export const exceptions: RunCommand = async ({ terminal, connect, now }, _operan
       containers ? { ...each, containers: findCovered(containers, each, each).length } : each,
     );
   const empty = `No exceptions found${inNamespace(namespace)}.`;
+  // A terminal gets the whole CHANGE, which moves below its row if it does not fit.
+  const isPiped = format.kind === 'table' && !format.wide && terminal.screen?.widths.stdout === undefined;
+  const maxChange = isPiped ? MAX_PIPED_CHANGE : Infinity;
   printRows(terminal, format, {
     rows,
     data: rows.map(withServerDefault),
-    columns: createColumns(now().getTime()),
+    columns: createColumns(now().getTime(), maxChange),
     headers: !options.flag('no-headers'),
     empty,
   });
+  if (rows.some((row) => describeChange(row).length > maxChange))
+    terminal.note(
+      'Some cells of the column CHANGE are shortened. To see all that the exceptions allow, add -o wide.',
+    );
 };
 
 /**
