@@ -19,6 +19,7 @@ const PROBES = [
   { path: '/healthz', periodMs: 20_000 },
 ] as const;
 const READY_POLL_MS = 200;
+const EXIT_POLL_MS = 10;
 const READY_TIMEOUT_MS = 40_000;
 const CERTIFICATES = `${FILES}/agent-certificates`;
 const STATE = '/run/runtime-enforcer';
@@ -51,27 +52,38 @@ export interface MeasuredAgent {
   instructions(): number;
   /** By thread: how often it was scheduled, and its millions of instructions. */
   threads(): ReadonlyMap<string, { readonly wakeUps: number; readonly instructions: number }>;
-  /** As the kubelet computes it, and its parts, in MiB. */
-  memory(): { readonly workingSet: number; readonly parts: string };
+  /** In MiB: the working set as the kubelet computes it, the anonymous and kernel memory, and a list of all parts. */
+  memory(): { readonly workingSet: number; readonly unreclaimable: number; readonly parts: string };
+  /** Resolves when the agent has logged this message, which may have happened before the call. */
+  logged(message: string): Promise<void>;
   /** Starts the kubelet's probes and a controller's watch. Resolves when the watch has reported all policies. */
   connect(): Promise<void>;
   /** Resolves at the next report that has a policy. */
   reported(): Promise<void>;
   /** @throws Error if a probe or the watch has failed, or a container is not enforced */
   check(containers: number): Promise<void>;
+  /** Kills the agent and the gate, and leaves their files and pins for the next agent. */
+  crash(): Promise<void>;
   /** Also removes what the agent has left in the kernel. */
   stop(): Promise<void>;
 }
 
-/** Resolves when the agent is ready and knows all policies. Ends this process if the agent exits by itself. */
-export async function startMeasuredAgent(order: NodeOrder, policies: number): Promise<MeasuredAgent> {
+/**
+ * Resolves when the agent is ready and knows all policies. Ends this process if the agent exits by itself.
+ * @param journal the name of a directory on the disk. An agent finds there what earlier agents with that name stored.
+ */
+export async function startMeasuredAgent(
+  order: NodeOrder,
+  policies: number,
+  journal = 'journal',
+): Promise<MeasuredAgent> {
   const cgroup = `/sys/fs/cgroup/agent-${Date.now()}`;
   writeFileSync('/sys/fs/cgroup/cgroup.subtree_control', '+memory');
   mkdirSync(cgroup);
   mkdirSync('/var/log/containers', { recursive: true });
   const [node = '', ...program] = order.entrypoint;
   const profiling = order.isProfiled ? ['--cpu-prof', '--cpu-prof-dir=/', `--cpu-prof-name=${PROFILE}`] : [];
-  const command = [node, ...profiling, ...program, ...agentArguments()];
+  const command = [node, ...profiling, ...program, ...agentArguments(journal)];
   const child = spawn('unshare', ['--mount', '--propagation=slave', 'sh', '-ec', ENTER, cgroup, ...command], {
     env: agentEnvironment(order),
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -84,7 +96,9 @@ export async function startMeasuredAgent(order: NodeOrder, policies: number): Pr
   const started = Promise.withResolvers<undefined>();
   let awaited = 2;
   const synced = `"policies":${policies},`;
-  createInterface({ input: child.stdout }).on('line', (line) => {
+  const lines: string[] = [];
+  const output = createInterface({ input: child.stdout }).on('line', (line) => {
+    lines.push(line);
     if (/"level":"(?:warn|error)"/.test(line)) console.log(line);
     const isSynced = line.includes('"WorkloadPolicy cache synced"') && line.includes(synced);
     if ((isSynced || line.includes('"agent is ready"')) && --awaited === 0) started.resolve(undefined);
@@ -122,6 +136,17 @@ export async function startMeasuredAgent(order: NodeOrder, policies: number): Pr
   const reported = async (): Promise<void> => {
     await once(reports, 'policies', { signal: AbortSignal.timeout(READY_TIMEOUT_MS) });
   };
+  const end = async (signal: NodeJS.Signals): Promise<void> => {
+    stopping.abort();
+    for (const timer of timers) clearInterval(timer);
+    client.close();
+    certificates.stop();
+    child.kill(signal);
+    await exited;
+    writeFileSync(`${cgroup}/cgroup.kill`, '1');
+    // The disk stays mounted while the gate runs, and the next agent would not be charged for the cached pages.
+    while (read('cgroup.events', 'populated') === 1) await delay(EXIT_POLL_MS);
+  };
 
   return {
     instructions: () => read('cpu.stat', 'usage_usec') / 1_000,
@@ -132,8 +157,13 @@ export async function startMeasuredAgent(order: NodeOrder, policies: number): Pr
       const parts = ['anon', 'active_file', 'inactive_file', 'file_mapped', 'kernel'];
       return {
         workingSet: charged - mib('inactive_file'),
+        unreclaimable: mib('anon') + mib('kernel'),
         parts: parts.map((field) => `${field} ${mib(field).toFixed(1)}`).join(', '),
       };
+    },
+    async logged(message) {
+      const signal = AbortSignal.timeout(READY_TIMEOUT_MS);
+      while (!lines.some((line) => line.includes(`"${message}"`))) await once(output, 'line', { signal });
     },
     async connect() {
       for (const { path, periodMs } of PROBES) {
@@ -154,27 +184,22 @@ export async function startMeasuredAgent(order: NodeOrder, policies: number): Pr
         problems.push('the gate is open');
       if (problems.length > 0) throw new Error(problems.join('\n'));
     },
+    crash: () => end('SIGKILL'),
     async stop() {
-      stopping.abort();
-      for (const timer of timers) clearInterval(timer);
-      client.close();
-      certificates.stop();
       // The profile is written at a regular exit.
-      child.kill(order.isProfiled ? 'SIGTERM' : 'SIGKILL');
-      await exited;
-      writeFileSync(`${cgroup}/cgroup.kill`, '1');
+      await end(order.isProfiled ? 'SIGTERM' : 'SIGKILL');
       rmSync('/sys/fs/bpf/runtime-enforcer', { recursive: true, force: true });
       rmSync(STATE, { recursive: true, force: true });
     },
   };
 }
 
-function agentArguments(): string[] {
+function agentArguments(journal: string): string[] {
   const selector = { matchExpressions: [{ key: 'kubernetes.io/metadata.name', operator: 'Exists' }] };
   return [
     `--kubeconfig=${FILES}/kubeconfig`,
     '--nri-socket-path=/run/nri/nri.sock',
-    '--journal-dir=/var/lib/runtime-enforcer/journal',
+    `--journal-dir=/var/lib/runtime-enforcer/${journal}`,
     `--health-probe-bind-address=:${PORTS.probes}`,
     `--metrics-bind-address=:${PORTS.metrics}`,
     `--grpc-port=${PORTS.grpc}`,

@@ -18,6 +18,7 @@ import {
   FILES,
   POD_SIZES,
   POLICIES,
+  UNLABELED_POD,
   type NodeFigure,
   type NodeOrder,
 } from './node-order.ts';
@@ -26,7 +27,7 @@ const IDLE_SECONDS = 60;
 /** The wait before a measurement. V8 collects the garbage of a busy period some 30 s later, which must not count. */
 const WARM_UP_MS = 45_000;
 /** So many new agents are measured, because single runs vary by more than their distance from a limit. */
-const RUNS = { withoutPolicies: 5, withPolicies: 3 };
+const RUNS = { withoutPolicies: 5, afterCrash: 3, withPolicies: 3 };
 const EDITS = 20;
 const STARTS = 4;
 /** The least time for an edit and the time after a start, which include the work that the agent defers. */
@@ -89,15 +90,22 @@ async function measure(
   }
 }
 
-async function measureIdle(agent: MeasuredAgent, idle: NodeFigure, memory?: NodeFigure): Promise<void> {
-  if (!isWanted(idle, memory ?? idle)) return;
+type MemoryFigures = Partial<Record<'workingSet' | 'unreclaimable', NodeFigure>>;
+
+async function measureIdle(
+  agent: MeasuredAgent,
+  idle: NodeFigure,
+  memory: MemoryFigures = {},
+): Promise<void> {
+  if (!isWanted(idle, ...Object.values(memory))) return;
   await delay(WARM_UP_MS);
   const start = performance.now();
   await measure(agent, idle, IDLE_SECONDS, (second) =>
     delay(start + (second + 1) * 1_000 - performance.now()),
   );
-  const { workingSet, parts } = agent.memory();
-  if (memory !== undefined) addSample(memory, workingSet);
+  const { workingSet, unreclaimable, parts } = agent.memory();
+  if (memory.workingSet !== undefined) addSample(memory.workingSet, workingSet);
+  if (memory.unreclaimable !== undefined) addSample(memory.unreclaimable, unreclaimable);
   console.log(`${idle}, MiB: ${parts}`);
 }
 
@@ -106,16 +114,19 @@ async function stop(agent: MeasuredAgent, name: string): Promise<void> {
   if (order.isProfiled) await askHost(`/files/${name}.cpuprofile`, readFileSync(PROFILE));
 }
 
-function runPodSandbox(number: number): Promise<Pod> {
-  const labels = { [POLICY_LABEL]: `policy-${number}` };
+function runPodSandbox(name: string, uid: string, labels: Record<string, string> = {}): Promise<Pod> {
   return runSandbox(cri, {
-    name: `pod-${number}`,
+    name,
     namespace: WORKLOAD_NAMESPACE,
-    uid: order.podUids[number] ?? '',
+    uid,
     labels,
     runtime: 'crun',
     containers: [],
   });
+}
+
+function runLabeledSandbox(number: number): Promise<Pod> {
+  return runPodSandbox(`pod-${number}`, order.podUids[number] ?? '', { [POLICY_LABEL]: `policy-${number}` });
 }
 
 async function runContainer(pod: Pod, name: string): Promise<void> {
@@ -125,7 +136,7 @@ async function runContainer(pod: Pod, name: string): Promise<void> {
 
 async function runPods(first: number, end: number): Promise<void> {
   for (let number = first; number < end; number++) {
-    const pod = await runPodSandbox(number);
+    const pod = await runLabeledSandbox(number);
     for (const name of containerNames(POD_SIZES[number] ?? 0)) await runContainer(pod, name);
   }
 }
@@ -143,9 +154,40 @@ async function measureWithoutPolicies(): Promise<void> {
   }
   const agent = await measureReady('ready', 0);
   await agent.connect();
-  await measureIdle(agent, 'idle', 'working_set_mib');
+  await measureIdle(agent, 'idle', { workingSet: 'working_set_mib', unreclaimable: 'unreclaimable_mib' });
   await agent.check(0);
   await stop(agent, 'no-policy');
+  reportMedians();
+}
+
+async function measureAfterCrash(): Promise<void> {
+  let agent = await startMeasuredAgent(order, 0);
+  // An agent that learns attaches these programs after it is ready. They are among the pins that a crash leaves.
+  await agent.logged('attached file checks');
+  for (let run = 0; run < RUNS.afterCrash; run++) {
+    await agent.crash();
+    agent = await measureReady('ready_after_crash', 0);
+  }
+  await agent.check(0);
+  await stop(agent, 'crash');
+  reportMedians();
+}
+
+/** Measures the start after a reboot: the kernel has no pins, but an earlier agent has stored the policy on the disk. */
+async function measureProtected(): Promise<void> {
+  await askHost('/protect');
+  for (let run = 0; run <= RUNS.withPolicies; run++) {
+    const pod = await runPodSandbox(UNLABELED_POD, order.unlabeledPodUid);
+    const agent = await startMeasuredAgent(order, 1, 'protected');
+    await agent.logged('policy loaded');
+    // The first agent only stores the policy.
+    if (run > 0) addSample('ready_protected', agent.instructions());
+    await startContainer(cri, pod, { name: 'main', command: [ENTRYPOINT] });
+    await agent.check(1);
+    await stop(agent, 'protected');
+    await removePod(cri, pod);
+  }
+  await askHost('/unprotect');
   reportMedians();
 }
 
@@ -157,7 +199,7 @@ async function measureFirstEvents(): Promise<{ agent: MeasuredAgent; pods: Pod[]
 
   const pods: Pod[] = [];
   await measure(agent, 'first_pod', STARTS, async (number) => {
-    pods.push(await runPodSandbox(number));
+    pods.push(await runLabeledSandbox(number));
     await delay(AFTER_START_MS);
   });
   await measure(agent, 'start', STARTS, async (index) => {
@@ -184,7 +226,7 @@ async function measureWithPolicies(): Promise<void> {
   const { agent } = await measureFirstEvents();
   if (isWanted('idle_20', 'working_set_20_mib', 'idle_100')) {
     await runPods(STARTS, STARTS + 1);
-    await measureIdle(agent, 'idle_20', 'working_set_20_mib');
+    await measureIdle(agent, 'idle_20', { workingSet: 'working_set_20_mib' });
     await agent.check(20);
   }
   if (isWanted('idle_100')) {
@@ -197,7 +239,9 @@ async function measureWithPolicies(): Promise<void> {
 }
 
 const ports = await forwardHostPorts(Object.values(order.ports));
-if (isWanted('ready', 'idle', 'working_set_mib')) await measureWithoutPolicies();
+if (isWanted('ready', 'idle', 'working_set_mib', 'unreclaimable_mib')) await measureWithoutPolicies();
+if (isWanted('ready_after_crash')) await measureAfterCrash();
+if (isWanted('ready_protected')) await measureProtected();
 if (isWanted('ready_1000', 'first_pod', 'start', 'edit', 'idle_20', 'working_set_20_mib', 'idle_100'))
   await measureWithPolicies();
 ports.close();

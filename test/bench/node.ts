@@ -4,8 +4,15 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { basename, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
+import {
+  API_VERSION,
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  POLICY_LABEL,
+} from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_WORKLOAD_POLICIES, WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { parseClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import { hostArchitecture } from '../../tools/host/architecture.ts';
@@ -31,13 +38,31 @@ import {
   NODE_FIGURES,
   POD_SIZES,
   POLICIES,
+  UNLABELED_POD,
   type NodeFigure,
   type NodeOrder,
 } from './node-order.ts';
 
-const TIMEOUT_MS = 1_800_000;
+const TIMEOUT_MS = 2_700_000;
 const MEMORY_MIB = 3_072;
 const DISK_SIZE = '256M';
+/** The policy that `protect cluster --restrict --mode protect` creates. */
+const CLUSTER_POLICY = {
+  apiVersion: API_VERSION,
+  kind: CLUSTER_WORKLOAD_POLICY_KIND,
+  metadata: { name: 'only-images' },
+  spec: {
+    mode: 'protect',
+    namespaceSelector: {},
+    executables: {
+      imageFiles: 'All',
+      drift: 'Deny',
+      readOnlyVolumes: 'Allow',
+      initFiles: 'Allow',
+      shells: 'Deny',
+    },
+  },
+};
 
 /**
  * Measures what the agent's image costs a node, in a guest that counts instructions. The API server and the collector
@@ -86,6 +111,7 @@ async function measure(report: (measured: Measured) => void, stops: (() => unkno
     environment: config.Env,
     nodeName,
     podUids: await createPods(cluster, nodeName),
+    unlabeledPodUid: await createPod(cluster, nodeName, { name: UNLABELED_POD }, 1),
     isProfiled: profiles !== undefined,
     ports: {
       api: Number(new URL(cluster.plane.url).port),
@@ -138,19 +164,49 @@ async function agentImage(release: UntaggedRelease | undefined, directory: strin
 }
 
 /** Returns their UIDs. The agent would request a pod that the API server lacks again for each container. */
-async function createPods({ plane }: BenchCluster, nodeName: string): Promise<string[]> {
+async function createPods(cluster: BenchCluster, nodeName: string): Promise<string[]> {
   const uids: string[] = [];
   for (const [number, size] of POD_SIZES.entries()) {
     const metadata = { name: `pod-${number}`, labels: { [POLICY_LABEL]: `policy-${number}` } };
-    const containers = containerNames(size).map((name) => ({ name, image: TOOLBOX_IMAGE }));
-    const pod = await plane.admin.client.request({
-      method: 'POST',
-      path: collectionPath(PODS, WORKLOAD_NAMESPACE),
-      body: { metadata, spec: { nodeName, containers, automountServiceAccountToken: false } },
-    });
-    uids.push((pod as KubeObject).metadata.uid ?? '');
+    uids.push(await createPod(cluster, nodeName, metadata, size));
   }
   return uids;
+}
+
+/** Creates a pod with `size` containers, and returns its UID. */
+async function createPod(
+  { plane }: BenchCluster,
+  nodeName: string,
+  metadata: object,
+  size: number,
+): Promise<string> {
+  const containers = containerNames(size).map((name) => ({ name, image: TOOLBOX_IMAGE }));
+  const pod = await plane.admin.client.request({
+    method: 'POST',
+    path: collectionPath(PODS, WORKLOAD_NAMESPACE),
+    body: { metadata, spec: { nodeName, containers, automountServiceAccountToken: false } },
+  });
+  return (pod as KubeObject).metadata.uid ?? '';
+}
+
+/** Creates the cluster policy, and its copy in the namespace of the pods. No controller runs that would create the copy. */
+async function protectCluster({ plane }: BenchCluster): Promise<void> {
+  const { client } = plane.admin;
+  const path = collectionPath(CLUSTER_WORKLOAD_POLICIES);
+  const parsed = parseClusterWorkloadPolicy(
+    await client.request({ method: 'POST', path, body: CLUSTER_POLICY }),
+  );
+  if (!parsed.ok) throw new Error(`the cluster policy is invalid: ${JSON.stringify(parsed.errors)}`);
+  const body = workloadPolicyObject(toPolicyCopy(parsed.value, WORKLOAD_NAMESPACE));
+  await client.request({ method: 'POST', path: collectionPath(WORKLOAD_POLICIES, WORKLOAD_NAMESPACE), body });
+}
+
+async function deleteAllPolicies({ plane }: BenchCluster): Promise<void> {
+  for (const path of [
+    collectionPath(CLUSTER_WORKLOAD_POLICIES),
+    collectionPath(WORKLOAD_POLICIES, WORKLOAD_NAMESPACE),
+  ])
+    await plane.admin.client.request({ method: 'DELETE', path });
 }
 
 /** Does for the guest what would be slow to emulate. */
@@ -161,6 +217,10 @@ async function obey(request: IncomingMessage, cluster: BenchCluster, profiles = 
     for (const pod of POD_SIZES.keys()) await editPolicy(cluster, pod, 0);
   } else if (command === 'edits') {
     await editPolicy(cluster, 0, Number(operand));
+  } else if (command === 'protect') {
+    await protectCluster(cluster);
+  } else if (command === 'unprotect') {
+    await deleteAllPolicies(cluster);
   } else {
     const file = join(profiles, basename(operand));
     await mkdir(profiles, { recursive: true });
