@@ -3,7 +3,7 @@
 import { mkdtemp, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { nriCodecs } from '@runtime-enforcer/agent/nri/messages';
+import { NRI_CODECS } from '@runtime-enforcer/agent/nri/messages';
 import {
   containerToMessage,
   type FakeRuntime,
@@ -191,7 +191,7 @@ function encodeSynchronize(running: readonly HostContainer[], variables: readonl
       env,
     }));
     parts.push(
-      nriCodecs().synchronize.encode({ pods, containers, more: first + part.length < running.length }),
+      NRI_CODECS.synchronize.encode({ pods, containers, more: first + part.length < running.length }),
     );
   }
   return parts;

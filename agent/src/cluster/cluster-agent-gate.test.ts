@@ -13,7 +13,7 @@ import { fakeStatus, startFakeApiServer } from '@runtime-enforcer/kube/testing/f
 import { expect, it, onTestFinished } from 'vitest';
 import { startMetrics } from '../base/metrics.ts';
 import { GateFiles } from '../gate/gate-files.ts';
-import { nriCodecs, type NriPodSandbox } from '../nri/messages.ts';
+import { NRI_CODECS, type NriPodSandbox } from '../nri/messages.ts';
 import { readRunOptions } from '../options/run-options.ts';
 import { createdContainer } from '../testing/created-container.ts';
 import { createFakeKernel, fakeReporting } from '../testing/fake-kernel.ts';
@@ -45,7 +45,7 @@ function podOf(policy: string): NriPodSandbox {
  */
 async function runSandbox(plugin: FakeRuntimePlugin, policy: string): Promise<void> {
   const sandbox = { pod: podToMessage(podOf(policy)), container: null };
-  await plugin.call('RunPodSandbox', nriCodecs().runPodSandbox.encode(sandbox));
+  await plugin.call('RunPodSandbox', NRI_CODECS.runPodSandbox.encode(sandbox));
 }
 
 async function prepareAgent(runtimeOptions: { sendsNoTimeout?: true } = {}) {

@@ -14,7 +14,7 @@ import { startMetrics, type AgentMetrics } from '../base/metrics.ts';
 import { createdContainer } from '../testing/created-container.ts';
 import { createFakeKernel, fakeEvent, fakeReporting, type FakeKernel } from '../testing/fake-kernel.ts';
 import { podToMessage, startFakeRuntime, type FakeRuntime } from '../testing/fake-runtime.ts';
-import { nriCodecs, type NriPodSandbox } from '../nri/messages.ts';
+import { NRI_CODECS, type NriPodSandbox } from '../nri/messages.ts';
 import { toReportedPolicy } from '../server/policy-report.ts';
 import { KeptLog } from '../violations/log/cumulative-log.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
@@ -227,8 +227,8 @@ it('loads a policy for its first pod, and refuses the containers that it may pro
   expect([health.ready(), kernel.applied]).toEqual([[], []]);
   const digestOf = (name: string) => agent.sources.policies().get(`shop/${name}`)?.digest;
   const sandbox = (policy: string) => ({ pod: podToMessage(pod(policy)), container: null });
-  await plugin.call('RunPodSandbox', nriCodecs().runPodSandbox.encode(sandbox('web')));
-  await plugin.call('StateChange', nriCodecs().stateChange.encode({ event: 1, ...sandbox('cache') }));
+  await plugin.call('RunPodSandbox', NRI_CODECS.runPodSandbox.encode(sandbox('web')));
+  await plugin.call('StateChange', NRI_CODECS.stateChange.encode({ event: 1, ...sandbox('cache') }));
   await expect.poll(() => ['web', 'cache', 'db'].map(digestOf), POLL).toEqual(['d', 'd', '']);
 
   api.gets = 'refused';
@@ -334,7 +334,7 @@ it('requests a new pod before its first container, and after its policy', async 
   storedPod = { metadata: { name: 'web-1', uid: UID } };
   const [plugin] = await Promise.all([runtime.serve(), agent.start()]);
   const sandbox = { pod: podToMessage(pod('web')), container: null };
-  await plugin.call('RunPodSandbox', nriCodecs().runPodSandbox.encode(sandbox));
+  await plugin.call('RunPodSandbox', NRI_CODECS.runPodSandbox.encode(sandbox));
   await expect.poll(() => podRequests, POLL).toBe(1);
   expect(server.requests.filter((line) => line.includes('/namespaces/shop/'))).toEqual([
     expect.stringContaining('/workloadpolicies/web'),

@@ -4,7 +4,7 @@ import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names'
 import { startFakeApiServer } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { NriHandlers } from '../nri/handlers.ts';
-import { type NriContainer, nriCodecs, type NriPodSandbox } from '../nri/messages.ts';
+import { type NriContainer, NRI_CODECS, type NriPodSandbox } from '../nri/messages.ts';
 import { fakeReporting } from '../testing/fake-kernel.ts';
 import { createFakePolicyApi, type FakePolicyApi } from '../testing/fake-policy-api.ts';
 import { containerToMessage, type FakeRuntimePlugin, podToMessage } from '../testing/fake-runtime.ts';
@@ -40,7 +40,7 @@ function putClusterPolicy(api: FakePolicyApi, mode: string, more: object = {}): 
 
 function endStart(seen: FakeRuntimePlugin, pod: NriPodSandbox, container: NriContainer): Promise<unknown> {
   const message = { event: 7, pod: podToMessage(pod), container: containerToMessage(container) };
-  return seen.call('StateChange', nriCodecs().stateChange.encode(message));
+  return seen.call('StateChange', NRI_CODECS.stateChange.encode(message));
 }
 
 interface Scene {

@@ -6,7 +6,7 @@ import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { createNriConnection } from './connection.ts';
 import type { NriConnection } from './connection.ts';
-import { nriCodecs } from './messages.ts';
+import { NRI_CODECS } from './messages.ts';
 import { encodeMuxFrames, MUX_MAX_PAYLOAD_BYTES, NriProtocolError } from './mux.ts';
 import { encodeTtrpcFrame, TTRPC_MAX_DATA_BYTES, TTRPC_REQUEST } from './ttrpc-frame.ts';
 import type { TtrpcCall } from './ttrpc-server.ts';
@@ -67,7 +67,7 @@ function callerOver(socket: Socket, laterFrameBytes: number): NriConnection {
 }
 
 function request(streamId: number, payload: Uint8Array): Uint8Array {
-  const data = nriCodecs().request.encode({ service: 's', method: 'm', payload, timeoutNano: 0 });
+  const data = NRI_CODECS.request.encode({ service: 's', method: 'm', payload, timeoutNano: 0 });
   return encodeTtrpcFrame(streamId, TTRPC_REQUEST, data);
 }
 

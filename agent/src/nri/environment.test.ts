@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { drawnEnvironment, receiveContainer } from '../testing/drawn-environments.ts';
 import { serviceVariables } from '../testing/service-variables.ts';
-import { containerFromMessage, nriCodecs, type NriContainer } from './messages.ts';
+import { containerFromMessage, NRI_CODECS, type NriContainer } from './messages.ts';
 
 const TOKEN = 'TOKEN=Secret-1';
 
@@ -60,14 +60,14 @@ describe('the environment of a container', () => {
     const field = (tag: string, value: string): string => tag + String.fromCharCode(value.length) + value;
     const container = field('\x42', 'PATH=/a') + field('\x0a', 'id') + field('\x42', TOKEN);
     const bytes = Buffer.from(field('\x12', container) + field('\x42', 'PATH=/b'));
-    const received = nriCodecs().synchronize.decode(bytes).containers.map(containerFromMessage);
+    const received = NRI_CODECS.synchronize.decode(bytes).containers.map(containerFromMessage);
     bytes.fill(0);
     expect(received).toMatchObject([{ id: 'id', searchPath: '/a' }]);
     expect(received.map((each) => findIn(TOKEN, each))).toEqual([['Secret-1']]);
   });
 
   it('is invalid if a variable is longer than its container', () => {
-    expect(() => nriCodecs().synchronize.decode(Buffer.from('1204420042021801', 'hex'))).toThrow(
+    expect(() => NRI_CODECS.synchronize.decode(Buffer.from('1204420042021801', 'hex'))).toThrow(
       'not a valid',
     );
   });

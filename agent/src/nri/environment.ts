@@ -4,7 +4,7 @@
 // runtime allows for the reply.
 
 import { CredentialCandidates, isSearchPath } from './credential-candidates.ts';
-import protobuf from 'protobufjs/light.js';
+import protobuf from 'protobufjs/minimal.js';
 
 /** The protobuf tag that precedes each variable: field 8 of `Container`, with the wire type "length-delimited". */
 const ENV_TAG = 0x42;

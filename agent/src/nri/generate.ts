@@ -1,31 +1,30 @@
-// Generates `gen/descriptor.ts` from the protobuf definitions of NRI and ttrpc. With `--check`, it only verifies that
-// file.
+// Generates the files in `gen/` from the protobuf definitions of NRI and ttrpc. With `--check`, it only verifies
+// those files.
 
 import { readFileSync, writeFileSync } from 'node:fs';
-import { pathToFileURL } from 'node:url';
+import { listMessageTypes, renderCodecs } from '@runtime-enforcer/rpc/protobuf-source';
 import protobuf from 'protobufjs';
 
-const TARGET = new URL('gen/descriptor.ts', import.meta.url);
+const NOTE = '// Generated from proto/ttrpc.proto and proto/nri.proto by agent/src/nri/generate.ts.\n';
 const SCALARS: Readonly<Record<string, string>> = { string: 'string', bool: 'boolean', bytes: 'Uint8Array' };
 
-/** Returns the protobufjs descriptor and the types of the decoded messages, as TypeScript. */
-function generateDescriptor(): string {
+/** Returns the contents of the generated files: the codecs, and the types of the decoded messages. */
+function generateFiles(): ReadonlyMap<URL, string> {
   const root = new protobuf.Root();
   for (const name of ['ttrpc.proto', 'nri.proto']) {
     protobuf.parse(readFileSync(new URL(`../../../proto/${name}`, import.meta.url), 'utf8'), root);
   }
   root.resolveAll();
-  return [
-    '// Generated from proto/ttrpc.proto and proto/nri.proto by agent/src/nri/generate.ts.',
-    `export interface Messages {\n${renderTypes(root)}}\n`,
-    `export const descriptor = ${JSON.stringify(root.toJSON(), null, 2)};\n`,
-  ].join('\n');
+  const types = listMessageTypes(root);
+  const messages = `export interface Messages {\n${types.map(renderType).join('')}}\n`;
+  return new Map([
+    [new URL('gen/codecs.ts', import.meta.url), NOTE + renderCodecs(types, ({ name }) => name)],
+    [new URL('gen/messages.ts', import.meta.url), NOTE + messages],
+  ]);
 }
 
-function renderTypes(node: protobuf.ReflectionObject): string {
-  if (node instanceof protobuf.Type)
-    return `  ${node.name}: {\n${node.fieldsArray.map(renderField).join('')}  };\n`;
-  return node instanceof protobuf.Namespace ? node.nestedArray.map(renderTypes).join('') : '';
+function renderType({ name, fieldsArray }: protobuf.Type): string {
+  return `  ${name}: {\n${fieldsArray.map(renderField).join('')}  };\n`;
 }
 
 function renderField({ name, type, resolvedType, repeated }: protobuf.Field): string {
@@ -35,15 +34,17 @@ function renderField({ name, type, resolvedType, repeated }: protobuf.Field): st
   return `    ${name}: ${element}${isMessage ? ' | null' : ''};\n`;
 }
 
-export function isDescriptorCurrent(): boolean {
-  return readFileSync(TARGET, 'utf8') === generateDescriptor();
+export function isGeneratedCodeCurrent(): boolean {
+  return generateFiles()
+    .entries()
+    .every(([file, text]) => readFileSync(file, 'utf8') === text);
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
+if (import.meta.main) {
   if (!process.argv.includes('--check')) {
-    writeFileSync(TARGET, generateDescriptor());
-  } else if (!isDescriptorCurrent()) {
-    console.error('agent/src/nri/gen/descriptor.ts is not current: run `node agent/src/nri/generate.ts`');
+    for (const [file, text] of generateFiles()) writeFileSync(file, text);
+  } else if (!isGeneratedCodeCurrent()) {
+    console.error('agent/src/nri/gen/ is not current: run `node agent/src/nri/generate.ts`');
     process.exitCode = 1;
   }
 }

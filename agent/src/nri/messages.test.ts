@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { containerToMessage, podToMessage } from '../testing/fake-runtime.ts';
-import { isDescriptorCurrent } from './generate.ts';
-import { containerFromMessage, eventMask, nriCodecs, podFromMessage } from './messages.ts';
+import { isGeneratedCodeCurrent } from './generate.ts';
+import { containerFromMessage, eventMask, NRI_CODECS, podFromMessage } from './messages.ts';
 import type { NriContainer, NriPodSandbox } from './messages.ts';
 
 const FUZZ = { seed: 1_722_004, numRuns: 1_000 };
@@ -37,17 +37,17 @@ const container: fc.Arbitrary<NriContainer> = fc.record({
 
 describe('NRI messages', () => {
   it('have generated code that matches the .proto files', () => {
-    expect(isDescriptorCurrent()).toBe(true);
+    expect(isGeneratedCodeCurrent()).toBe(true);
   });
 
   it('survive encoding and decoding', async () => {
     await fc.assert(
       fc.property(pod, container, (aPod, aContainer) => {
-        const bytes = nriCodecs().startContainer.encode({
+        const bytes = NRI_CODECS.startContainer.encode({
           pod: podToMessage(aPod),
           container: containerToMessage(aContainer),
         });
-        const message = nriCodecs().startContainer.decode(bytes);
+        const message = NRI_CODECS.startContainer.decode(bytes);
         expect(message.pod && podFromMessage(message.pod)).toEqual(aPod);
         expect(message.container && containerFromMessage(message.container)).toEqual(aContainer);
       }),
@@ -68,7 +68,7 @@ describe('NRI messages', () => {
         'b20100', // container { id: "c", state: 3, linux { cgroups_path: "/x" }, image {} }
       'hex',
     );
-    const message = nriCodecs().startContainer.decode(bytes);
+    const message = NRI_CODECS.startContainer.decode(bytes);
     expect(message.pod).toMatchObject({ id: 'p', pid: 1 });
     expect(message.container).toMatchObject({
       id: 'c',
@@ -85,19 +85,19 @@ describe('NRI messages', () => {
       ['x'.repeat(100_000), 'c'],
     ]);
     const message = { key: '', ...podToMessage({ ...emptyPod, labels }) };
-    const bytes = nriCodecs().startContainer.encode({ pod: message, container: null });
-    const decoded = nriCodecs().startContainer.decode(bytes).pod;
+    const bytes = NRI_CODECS.startContainer.encode({ pod: message, container: null });
+    const decoded = NRI_CODECS.startContainer.decode(bytes).pod;
     expect(decoded && podFromMessage(decoded).labels).toEqual(labels);
     expect(({} as Record<string, unknown>)['a']).toBeUndefined();
   });
 
   it('replace bytes that are not UTF-8 and lose nothing else', () => {
     const bytes = Buffer.from(['0a0a', '0a0170', '1205', '61ff62c328'].join(''), 'hex');
-    expect(nriCodecs().startContainer.decode(bytes).pod).toMatchObject({ id: 'p', name: 'a\ufffdb\ufffd(' });
+    expect(NRI_CODECS.startContainer.decode(bytes).pod).toMatchObject({ id: 'p', name: 'a\ufffdb\ufffd(' });
   });
 
   it('decode unknown states and missing fields to defaults', () => {
-    const message = nriCodecs().startContainer.decode(Buffer.from('12022063', 'hex'));
+    const message = NRI_CODECS.startContainer.decode(Buffer.from('12022063', 'hex'));
     expect(message.pod).toBeNull();
     expect(message.container && containerFromMessage(message.container)).toEqual({
       id: '',
@@ -115,14 +115,14 @@ describe('NRI messages', () => {
 
   it('read a timeout beyond 2^53 nanoseconds as a number', () => {
     const bytes = Buffer.from('20ffffffffffffffff7f', 'hex');
-    expect(nriCodecs().request.decode(bytes).timeoutNano).toBe(2 ** 63);
+    expect(NRI_CODECS.request.decode(bytes).timeoutNano).toBe(2 ** 63);
   });
 
   it('decode arbitrary bytes or throw an error that names the message', async () => {
     await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         try {
-          const { pods, containers } = nriCodecs().synchronize.decode(bytes);
+          const { pods, containers } = NRI_CODECS.synchronize.decode(bytes);
           pods.map(podFromMessage);
           containers.map(containerFromMessage);
         } catch (error) {
@@ -134,7 +134,7 @@ describe('NRI messages', () => {
   });
 
   it('reject deeply nested groups', () => {
-    expect(() => nriCodecs().synchronize.decode(Buffer.alloc(1_000_000, 0x7b))).toThrow('not a valid');
+    expect(() => NRI_CODECS.synchronize.decode(Buffer.alloc(1_000_000, 0x7b))).toThrow('not a valid');
   });
 });
 

@@ -2,9 +2,10 @@
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ContainerCredentials } from '../base/container-credentials.ts';
-import protobuf from 'protobufjs/light.js';
+import protobuf from 'protobufjs/minimal.js';
 import { EnvironmentReader, readEnvironment, toBuffer } from './environment.ts';
-import { descriptor, type Messages } from './gen/descriptor.ts';
+import { MESSAGE_TYPES } from './gen/codecs.ts';
+import type { Messages } from './gen/messages.ts';
 
 /** A pod as the runtime describes it. Its labels are those that the pod had when its sandbox was created. */
 export interface NriPodSandbox {
@@ -85,63 +86,52 @@ export interface Codec<T> {
   decode(bytes: Uint8Array): T;
 }
 
-type NriCodecs = ReturnType<typeof createCodecs>;
+type MessageType = (typeof MESSAGE_TYPES)[keyof Messages];
 
-let codecs: NriCodecs | undefined;
+export const NRI_CODECS = {
+  request: createCodec('Request'),
+  response: createCodec('Response'),
+  registerPlugin: createCodec('RegisterPluginRequest'),
+  configure: createCodec('ConfigureRequest'),
+  configureResponse: createCodec('ConfigureResponse'),
+  synchronize: createCodec('SynchronizeRequest', decodeWithContainers),
+  synchronizeResponse: createCodec('SynchronizeResponse'),
+  stateChange: createCodec('StateChangeEvent', decodeWithContainers),
+  runPodSandbox: createCodec('RunPodSandboxRequest'),
+  createContainer: createCodec('CreateContainerRequest', decodeWithContainers),
+  startContainer: createCodec('StartContainerRequest', decodeWithContainers),
+  stopContainer: createCodec('StopContainerRequest', decodeWithContainers),
+  removeContainer: createCodec('RemoveContainerRequest', decodeWithContainers),
+};
 
-export function nriCodecs(): NriCodecs {
-  codecs ??= createCodecs();
-  return codecs;
+function createCodec<Name extends keyof Messages>(
+  name: Name,
+  decode = decodeWithDefaults,
+): Codec<Messages[Name]> {
+  const type: MessageType = MESSAGE_TYPES[name];
+  return {
+    encode: (message) => type.encode(type.fromObject(message)).finish(),
+    decode(bytes) {
+      try {
+        return decode(type, bytes) as Messages[Name];
+      } catch (error) {
+        throw new Error(`bytes are not a valid ${name} message`, { cause: error });
+      }
+    },
+  };
 }
 
-function createCodecs() {
-  const root = protobuf.Root.fromJSON(descriptor);
-  root.resolveAll();
-  generateCode(root);
-  const codec = <Name extends keyof Messages>(name: Name): Codec<Messages[Name]> => {
-    const type = root.lookupType(name);
-    const hasContainer = type.fieldsArray.some((field) => field.type === 'Container');
-    return {
-      encode: (message) => type.encode(type.fromObject(message)).finish(),
-      decode(bytes) {
-        try {
-          // `toObject` copies a decoded message, to fill in default values and to convert 64-bit numbers. A message
-          // with containers needs no such copy: it has no 64-bit numbers, and it inherits the default values from its
-          // prototype.
-          const message: unknown = hasContainer
-            ? type.decode(new EnvironmentReader(toBuffer(bytes)))
-            : type.toObject(type.decode(bytes), { defaults: true, arrays: true, longs: Number });
-          return message as Messages[Name];
-        } catch (error) {
-          throw new Error(`bytes are not a valid ${type.name} message`, { cause: error });
-        }
-      },
-    };
-  };
-  return {
-    request: codec('Request'),
-    response: codec('Response'),
-    registerPlugin: codec('RegisterPluginRequest'),
-    configure: codec('ConfigureRequest'),
-    configureResponse: codec('ConfigureResponse'),
-    synchronize: codec('SynchronizeRequest'),
-    synchronizeResponse: codec('SynchronizeResponse'),
-    stateChange: codec('StateChangeEvent'),
-    runPodSandbox: codec('RunPodSandboxRequest'),
-    createContainer: codec('CreateContainerRequest'),
-    startContainer: codec('StartContainerRequest'),
-    stopContainer: codec('StopContainerRequest'),
-    removeContainer: codec('RemoveContainerRequest'),
-  };
+/** Decodes a message, and copies it in order to fill in default values and to convert 64-bit numbers. */
+function decodeWithDefaults(type: MessageType, bytes: Uint8Array): unknown {
+  return type.toObject(type.decode(bytes), { defaults: true, arrays: true, longs: Number });
 }
 
 /**
- * Makes protobufjs generate the encoders and decoders of all types in advance. Otherwise it would generate them at the
- * first message of each type, while the runtime waits for the reply.
+ * Decodes a message that has containers, in the form that {@link readEnvironment} expects. Such a message needs no
+ * copy: it has no 64-bit numbers, and it inherits the default values from its prototype.
  */
-function generateCode(item: protobuf.ReflectionObject): void {
-  if (item instanceof protobuf.Type) item.setup();
-  else if (item instanceof protobuf.Namespace) item.nestedArray.forEach(generateCode);
+function decodeWithContainers(type: MessageType, bytes: Uint8Array): unknown {
+  return type.decode(new EnvironmentReader(toBuffer(bytes)));
 }
 
 /**
@@ -188,7 +178,7 @@ const IMAGE_ANNOTATIONS = ['io.kubernetes.cri-o.ImageName', 'io.kubernetes.cri.i
 
 /**
  * Converts a container from the runtime's protobuf message into an {@link NriContainer}. The message must have been
- * decoded by {@link nriCodecs}, because those decoders put the environment variables into the form that
+ * decoded by {@link NRI_CODECS}, because those decoders put the environment variables into the form that
  * {@link readEnvironment} expects.
  */
 export function containerFromMessage(message: Messages['Container']): NriContainer {

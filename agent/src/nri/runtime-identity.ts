@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ContainerRuntime } from '@runtime-enforcer/api/platform/container-runtime';
 import { createNriConnection } from './connection.ts';
-import { nriCodecs, RUNTIME_SERVICE } from './messages.ts';
+import { NRI_CODECS, RUNTIME_SERVICE } from './messages.ts';
 import { PLUGIN_CONNECTION_ID, RUNTIME_CONNECTION_ID } from './mux.ts';
 import { connectNriSocket } from './socket.ts';
 import { TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
@@ -32,7 +32,7 @@ export async function readRuntimeIdentity(
     calledId: RUNTIME_CONNECTION_ID,
     handle: ({ method, payload }) => {
       if (method === 'Configure') {
-        const { runtimeName, runtimeVersion } = nriCodecs().configure.decode(payload);
+        const { runtimeName, runtimeVersion } = NRI_CODECS.configure.decode(payload);
         const version = runtimeVersion.replace(/^v/, '');
         resolve({ name: runtimeName, version: version === '' ? undefined : version });
       }
@@ -41,7 +41,7 @@ export async function readRuntimeIdentity(
     },
     onMalformed: () => resolve(undefined),
   });
-  const registration = nriCodecs().registerPlugin.encode({
+  const registration = NRI_CODECS.registerPlugin.encode({
     pluginName: 'runtime-enforcer-check',
     pluginIdx: '99',
   });

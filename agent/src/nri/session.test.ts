@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { nextTurn } from '../base/event-loop.ts';
 import type { EventCarrier } from '../testing/fake-runtime.ts';
 import { ContainerRefusedError } from './handlers.ts';
-import { nriCodecs } from './messages.ts';
+import { NRI_CODECS } from './messages.ts';
 import {
   sampleContainer as container,
   samplePod as pod,
@@ -47,7 +47,7 @@ it('replies within half of the timeout that all parts of Synchronize share, and 
   await seen.configure();
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'], shouldClearNativeTimers: true });
   onTestFinished(() => void vi.useRealTimers());
-  await seen.call('Synchronize', nriCodecs().synchronize.encode({ pods: [], containers: [], more: true }));
+  await seen.call('Synchronize', NRI_CODECS.synchronize.encode({ pods: [], containers: [], more: true }));
   await vi.advanceTimersByTimeAsync(500);
   const replied = seen.synchronize([], []);
   await called.promise;

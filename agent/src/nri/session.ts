@@ -27,7 +27,7 @@ import {
   EVENT_START_CONTAINER,
   EVENT_STOP_CONTAINER,
   eventMask,
-  nriCodecs,
+  NRI_CODECS,
   containerFromMessage,
   podFromMessage,
   PLUGIN_SERVICE,
@@ -150,7 +150,7 @@ export class NriSession {
 
   #register(): void {
     const { pluginName, pluginIndex } = this.#options;
-    const registration = nriCodecs().registerPlugin.encode({ pluginName, pluginIdx: pluginIndex });
+    const registration = NRI_CODECS.registerPlugin.encode({ pluginName, pluginIdx: pluginIndex });
     this.#connection.client
       .call(RUNTIME_SERVICE, 'RegisterPlugin', registration)
       .catch((cause: unknown) =>
@@ -159,7 +159,7 @@ export class NriSession {
   }
 
   #configure(call: TtrpcCall): Uint8Array {
-    const { runtimeName, runtimeVersion, requestTimeout } = nriCodecs().configure.decode(call.payload);
+    const { runtimeName, runtimeVersion, requestTimeout } = NRI_CODECS.configure.decode(call.payload);
     this.#runtime = {
       name: runtimeName,
       version: runtimeVersion,
@@ -178,13 +178,13 @@ export class NriSession {
     if (this.#handlers.postStartContainer !== undefined) events.push(EVENT_POST_START_CONTAINER);
     // Ask the runtime to keep the connection after a late reply. Otherwise all later containers would start unchecked.
     const failurePolicy = { failRequest: !this.#options.failOpen, keepConnected: true };
-    return nriCodecs().configureResponse.encode({ events: eventMask(...events), failurePolicy });
+    return NRI_CODECS.configureResponse.encode({ events: eventMask(...events), failurePolicy });
   }
 
   async #synchronize(call: TtrpcCall): Promise<Uint8Array> {
     this.#firstPartAtMs ??= performance.now();
     const state = this.#collect(call.payload);
-    if (state === undefined) return nriCodecs().synchronizeResponse.encode({ more: true });
+    if (state === undefined) return NRI_CODECS.synchronizeResponse.encode({ more: true });
     clearInterval(this.#handshakeTimer);
     this.#stateReceived.resolve(undefined);
     const work = urgently(() => this.#applyState(state));
@@ -235,7 +235,7 @@ export class NriSession {
   }
 
   async #createContainer(call: TtrpcCall): Promise<Uint8Array> {
-    const { pod, container } = parseEvent(nriCodecs().createContainer.decode(call.payload), call.method);
+    const { pod, container } = parseEvent(NRI_CODECS.createContainer.decode(call.payload), call.method);
     await this.#handlers.createContainer(pod, container, this.#budgetOf(call));
     return EMPTY;
   }
@@ -295,7 +295,7 @@ export class NriSession {
 
   #stopContainer({ payload }: TtrpcCall): Uint8Array {
     try {
-      const { container } = nriCodecs().stopContainer.decode(payload);
+      const { container } = NRI_CODECS.stopContainer.decode(payload);
       if (container === null) return EMPTY;
       const stopped = containerFromMessage(container);
       this.#synchronized
@@ -333,7 +333,7 @@ export class NriSession {
   }
 
   async #stateChange(call: TtrpcCall): Promise<Uint8Array> {
-    const decode = (payload: Uint8Array) => nriCodecs().stateChange.decode(payload);
+    const decode = (payload: Uint8Array) => NRI_CODECS.stateChange.decode(payload);
     const event = stateChangeEvent(call.payload);
     if (event === EVENT_REMOVE_CONTAINER) return this.#removeContainer(call, decode);
     if (event === EVENT_RUN_POD_SANDBOX) return this.#runPod(() => decode(call.payload));
@@ -352,18 +352,18 @@ export class NriSession {
       case 'StateChange':
         return this.#stateChange(call);
       case 'RunPodSandbox':
-        return this.#runPod(() => nriCodecs().runPodSandbox.decode(call.payload));
+        return this.#runPod(() => NRI_CODECS.runPodSandbox.decode(call.payload));
       case 'CreateContainer':
         return this.#createContainer(call);
       case 'StartContainer':
-        return this.#startContainer(call, nriCodecs().startContainer.decode(call.payload));
+        return this.#startContainer(call, NRI_CODECS.startContainer.decode(call.payload));
       case 'PostStartContainer':
         // The request of PostStartContainer has the same fields as that of StartContainer.
-        return this.#postStartContainer(() => nriCodecs().startContainer.decode(call.payload));
+        return this.#postStartContainer(() => NRI_CODECS.startContainer.decode(call.payload));
       case 'StopContainer':
         return this.#stopContainer(call);
       case 'RemoveContainer':
-        return this.#removeContainer(call, (payload) => nriCodecs().removeContainer.decode(payload));
+        return this.#removeContainer(call, (payload) => NRI_CODECS.removeContainer.decode(payload));
       case 'Shutdown':
         this.#log.info({ runtime: this.#runtime.name }, 'the container runtime is shutting down');
         return EMPTY;

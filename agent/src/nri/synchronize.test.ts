@@ -1,8 +1,8 @@
-import protobuf from 'protobufjs/light.js';
+import protobuf from 'protobufjs/minimal.js';
 import { describe, expect, it } from 'vitest';
 import { containerToMessage } from '../testing/fake-runtime.ts';
 import { sampleContainer } from '../testing/plugin-fixture.ts';
-import { nriCodecs } from './messages.ts';
+import { NRI_CODECS } from './messages.ts';
 import { createSynchronizeCollector, SYNCHRONIZE_MAX_BYTES, SYNCHRONIZE_MAX_OBJECTS } from './synchronize.ts';
 
 /** A part that holds `count` empty containers: two bytes each on the wire. */
@@ -36,7 +36,7 @@ describe('the parts of a Synchronize', () => {
 
   it('are limited in size', () => {
     const containers = [containerToMessage({ ...sampleContainer, name: 'x'.repeat(4_000_000) })];
-    const padding = nriCodecs().synchronize.encode({ pods: [], containers, more: true });
+    const padding = NRI_CODECS.synchronize.encode({ pods: [], containers, more: true });
     const collect = createSynchronizeCollector();
     const fitting = Math.floor(SYNCHRONIZE_MAX_BYTES / padding.length);
     for (let n = 0; n < fitting; n += 1) expect(collect(padding)).toBeUndefined();

@@ -1,7 +1,7 @@
 // Collects the runtime's Synchronize call, which lists all pods and containers and can arrive in several parts.
 
-import protobuf from 'protobufjs/light.js';
-import { containerFromMessage, nriCodecs, podFromMessage } from './messages.ts';
+import protobuf from 'protobufjs/minimal.js';
+import { containerFromMessage, NRI_CODECS, podFromMessage } from './messages.ts';
 import type { NriContainer, NriPodSandbox } from './messages.ts';
 
 /** Limits for all parts of one Synchronize together. */
@@ -37,11 +37,11 @@ export function createSynchronizeCollector(): (payload: Uint8Array) => RuntimeSt
       if (objects > SYNCHRONIZE_MAX_OBJECTS) {
         throw new Error(`Synchronize names more than ${SYNCHRONIZE_MAX_OBJECTS} pods and containers`);
       }
-      const part = nriCodecs().synchronize.decode(payload);
+      const part = NRI_CODECS.synchronize.decode(payload);
       // Environment variables do not count towards the size limit, because the agent keeps only a bounded part of them.
       // If they counted, one tenant with large variables could keep the agent from connecting.
       const containers = part.containers.map((container) => ({ ...container, env: [] }));
-      bytes += nriCodecs().synchronize.encode({ ...part, containers }).length;
+      bytes += NRI_CODECS.synchronize.encode({ ...part, containers }).length;
       if (bytes > SYNCHRONIZE_MAX_BYTES) {
         throw new Error(`Synchronize contains more than ${SYNCHRONIZE_MAX_BYTES} bytes`);
       }

@@ -1,6 +1,6 @@
 // The calling end of a ttrpc connection. It matches each reply to its call by the stream id.
 
-import { nriCodecs } from './messages.ts';
+import { NRI_CODECS } from './messages.ts';
 import {
   createTtrpcDecoder,
   encodeTtrpcFrame,
@@ -48,7 +48,7 @@ export function createTtrpcClient(send: (message: Uint8Array) => void): TtrpcCli
 
   return {
     async call(service, method, payload, timeoutMs = 0) {
-      const request = nriCodecs().request.encode({
+      const request = NRI_CODECS.request.encode({
         service,
         method,
         payload,
@@ -57,7 +57,7 @@ export function createTtrpcClient(send: (message: Uint8Array) => void): TtrpcCli
       if (request.length > TTRPC_MAX_DATA_BYTES) throw tooLong(method, 'request', request.length);
       const frame = await exchange(request);
       if (frame.data === undefined) throw tooLong(method, 'reply', frame.length);
-      const response = nriCodecs().response.decode(frame.data);
+      const response = NRI_CODECS.response.decode(frame.data);
       if (response.status !== null && response.status.code !== TtrpcCode.ok) {
         throw new TtrpcStatusError(response.status.code, response.status.message);
       }

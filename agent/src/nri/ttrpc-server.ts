@@ -1,6 +1,6 @@
 // The serving end of a ttrpc connection. Each call gets one reply, on the stream of its request.
 
-import { nriCodecs } from './messages.ts';
+import { NRI_CODECS } from './messages.ts';
 import {
   createTtrpcDecoder,
   encodeTtrpcFrame,
@@ -38,7 +38,7 @@ export function createTtrpcServer(options: {
   let inProgress = 0;
 
   const fail = (streamId: number, error: unknown): void => {
-    const reply = nriCodecs().response.encode({ status: toStatus(error), payload: new Uint8Array() });
+    const reply = NRI_CODECS.response.encode({ status: toStatus(error), payload: new Uint8Array() });
     options.send(encodeTtrpcFrame(streamId, TTRPC_RESPONSE, reply));
   };
 
@@ -46,7 +46,7 @@ export function createTtrpcServer(options: {
     inProgress += 1;
     try {
       const payload = await options.handle(call);
-      const reply = nriCodecs().response.encode({ status: null, payload });
+      const reply = NRI_CODECS.response.encode({ status: null, payload });
       if (reply.length > TTRPC_MAX_DATA_BYTES) {
         throw new TtrpcStatusError(
           TtrpcCode.resourceExhausted,
@@ -81,7 +81,7 @@ export function createTtrpcServer(options: {
         `message length ${frame.length} exceeds the maximum of ${TTRPC_MAX_DATA_BYTES} bytes`,
       );
     }
-    const request = nriCodecs().request.decode(frame.data);
+    const request = NRI_CODECS.request.decode(frame.data);
     const { service, method, payload, timeoutNano } = request;
     return { service, method, payload, timeoutMs: timeoutNano > 0 ? timeoutNano / 1e6 : undefined };
   };

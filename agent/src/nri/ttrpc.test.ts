@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { nriCodecs } from './messages.ts';
+import { NRI_CODECS } from './messages.ts';
 import { createTtrpcClient } from './ttrpc-client.ts';
 import { createTtrpcDecoder, encodeTtrpcFrame, TTRPC_MAX_DATA_BYTES, TTRPC_REQUEST } from './ttrpc-frame.ts';
 import { createTtrpcServer, MAX_CALLS_IN_PROGRESS } from './ttrpc-server.ts';
@@ -26,7 +26,7 @@ function listen(handle: (call: TtrpcCall) => Promise<Uint8Array>) {
   const replies: [number, number, string][] = [];
   const malformed: string[] = [];
   const collect = createTtrpcDecoder(({ streamId, data }) => {
-    const { status, payload } = nriCodecs().response.decode(data ?? new Uint8Array());
+    const { status, payload } = NRI_CODECS.response.decode(data ?? new Uint8Array());
     replies.push([streamId, status?.code ?? 0, status?.message ?? Buffer.from(payload).toString()]);
   });
   const receive = createTtrpcServer({
@@ -38,7 +38,7 @@ function listen(handle: (call: TtrpcCall) => Promise<Uint8Array>) {
 }
 
 function request(streamId: number, method = 'M'): Uint8Array {
-  const data = nriCodecs().request.encode({
+  const data = NRI_CODECS.request.encode({
     service: 's',
     method,
     payload: Buffer.from('in'),

@@ -1,13 +1,13 @@
 // Environments for the tests of the search for credentials.
 import * as fc from 'fast-check';
-import { containerFromMessage, nriCodecs, type NriContainer } from '../nri/messages.ts';
+import { containerFromMessage, NRI_CODECS, type NriContainer } from '../nri/messages.ts';
 import { containerToMessage } from './fake-runtime.ts';
 import { sampleContainer } from './plugin-fixture.ts';
 import { serviceVariables } from './service-variables.ts';
 
 /** A container with these variables, as the agent gets it from the runtime. */
 export function receiveContainer(env: readonly string[]): NriContainer {
-  const codec = nriCodecs().createContainer;
+  const codec = NRI_CODECS.createContainer;
   const sent = containerToMessage({ ...sampleContainer, env });
   const { container } = codec.decode(codec.encode({ pod: null, container: sent }));
   if (container === null) throw new Error('the message has lost its container');

@@ -3,14 +3,14 @@ import { createServer } from 'node:net';
 import type { Socket } from 'node:net';
 import { createNriConnection } from '../nri/connection.ts';
 import type { NriConnection } from '../nri/connection.ts';
-import type { Messages } from '../nri/gen/descriptor.ts';
+import type { Messages } from '../nri/gen/messages.ts';
 import {
   CONTAINER_STATES,
   EVENT_CREATE_CONTAINER,
   EVENT_REMOVE_CONTAINER,
   EVENT_START_CONTAINER,
   EVENT_STOP_CONTAINER,
-  nriCodecs,
+  NRI_CODECS,
   PLUGIN_SERVICE,
   RUNTIME_SERVICE,
 } from '../nri/messages.ts';
@@ -147,7 +147,7 @@ export function acceptPlugin(
         const message = `${call.service}/${call.method} is not implemented`;
         return Promise.reject(new TtrpcStatusError(TtrpcCode.unimplemented, message));
       }
-      const { pluginName, pluginIdx } = nriCodecs().registerPlugin.decode(call.payload);
+      const { pluginName, pluginIdx } = NRI_CODECS.registerPlugin.decode(call.payload);
       onRegistered(createPlugin({ socket, connection, name: pluginName, index: pluginIdx, options }));
       return Promise.resolve(new Uint8Array());
     },
@@ -181,10 +181,10 @@ function createPlugin(parts: {
   ): Promise<void> => {
     const message = { pod: podToMessage(subject.pod), container: containerToMessage(subject.container) };
     if (carrier === 'dedicated') {
-      await call(method, nriCodecs().startContainer.encode(message));
+      await call(method, NRI_CODECS.startContainer.encode(message));
     } else {
       const number = EVENT_NUMBERS[method];
-      await call('StateChange', nriCodecs().stateChange.encode({ event: number, ...message }));
+      await call('StateChange', NRI_CODECS.stateChange.encode({ event: number, ...message }));
     }
   };
 
@@ -195,24 +195,24 @@ function createPlugin(parts: {
     closed: connection.closed,
     call,
     async configure() {
-      const request = nriCodecs().configure.encode({
+      const request = NRI_CODECS.configure.encode({
         runtimeName: options.name ?? 'fake-runtime',
         runtimeVersion: options.version ?? 'v0',
         registrationTimeout: 5_000,
         requestTimeout: options.sendsNoTimeout === true ? 0 : requestTimeoutMs,
       });
-      return nriCodecs().configureResponse.decode(await call('Configure', request));
+      return NRI_CODECS.configureResponse.decode(await call('Configure', request));
     },
     async synchronize(pods, containers, count = 1) {
       try {
         for (let part = 0; part < count; part += 1) {
           const more = part < count - 1;
-          const request = nriCodecs().synchronize.encode({
+          const request = NRI_CODECS.synchronize.encode({
             pods: sliceOf(pods, part, count).map(podToMessage),
             containers: sliceOf(containers, part, count).map(containerToMessage),
             more,
           });
-          const reply = nriCodecs().synchronizeResponse.decode(await call('Synchronize', request));
+          const reply = NRI_CODECS.synchronizeResponse.decode(await call('Synchronize', request));
           if (reply.more !== more) throw new Error('the plugin does not handle split sync requests');
         }
       } catch (cause) {

@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import protobuf from 'protobufjs';
+import { listMessageTypes, renderCodecs } from './protobuf-source.ts';
 
 const SOURCES = ['agent.proto', 'health.proto'].map(
   (name) => new URL(`../../../proto/${name}`, import.meta.url),
@@ -8,24 +9,17 @@ const NOTE = '// Generated from proto/agent.proto and proto/health.proto by lib/
 const LONG_TYPES: readonly string[] = ['int64', 'uint64', 'sint64', 'fixed64', 'sfixed64'];
 const TYPES: Readonly<Record<string, string>> = { string: 'string', bool: 'boolean', bytes: 'Uint8Array' };
 
-/** Returns the contents of the generated files by path: a protobufjs descriptor, and the types of the messages. */
+/** Returns the contents of the generated files by path: the codecs and the types of the messages. */
 function generatedFiles(): ReadonlyMap<string, string> {
   const root = new protobuf.Root();
   root.addJSON(protobuf.common.get('google/protobuf/timestamp.proto')?.nested ?? {});
   for (const source of SOURCES) protobuf.parse(readFileSync(source, 'utf8'), root);
   root.resolveAll();
-  const json = JSON.stringify(root.toJSON(), null, 2);
+  const types = listMessageTypes(root);
   return new Map([
-    ['gen/descriptor.ts', `${NOTE}export const descriptor = ${json};\n`],
-    ['gen/messages.ts', `${NOTE}\n${messagesOf(root).map(renderMessage).join('\n')}`],
+    ['gen/codecs.ts', NOTE + renderCodecs(types, ({ fullName }) => fullName.slice(1))],
+    ['gen/messages.ts', `${NOTE}\n${types.map(renderMessage).join('\n')}`],
   ]);
-}
-
-function messagesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
-  return namespace.nestedArray.flatMap((nested) => {
-    if (nested instanceof protobuf.Type) return [nested];
-    return nested instanceof protobuf.Namespace ? messagesOf(nested) : [];
-  });
 }
 
 /** Renders the TypeScript interface of a message as `createMessageCodec` decodes it. An absent submessage is null. */

@@ -1,8 +1,8 @@
-// Encodes and decodes protocol buffers from the generated descriptor, and finds fields without decoding them.
+// Encodes and decodes protocol buffers with the generated code, and finds fields without decoding them.
 
-import protobuf from 'protobufjs/light.js';
+import protobuf from 'protobufjs/minimal.js';
 import type { MethodDefinition } from '@grpc/grpc-js';
-import { descriptor } from './gen/descriptor.ts';
+import { MESSAGE_TYPES } from './gen/codecs.ts';
 import type { WireTimestamp } from './gen/messages.ts';
 
 /** Encodes and decodes the messages of one type. */
@@ -17,7 +17,6 @@ const TO_OBJECT = { defaults: true, arrays: true, objects: true, longs: BigInt }
 /** After a larger message than this, the protobuf writer is not reused, so that its large buffer is freed. */
 const MAX_SPARE_BYTES = 64 * 1024;
 
-let root: protobuf.Root | undefined;
 let spareWriter: protobuf.Writer | undefined;
 
 export interface CodecOptions {
@@ -36,20 +35,19 @@ export interface CodecOptions {
  * @param name the full name of the message type, such as `grpc.health.v1.HealthCheckRequest`
  */
 export function createMessageCodec<T extends object>(
-  name: string,
+  name: keyof typeof MESSAGE_TYPES,
   { isExact = false }: CodecOptions = {},
 ): MessageCodec<T> {
-  let known: protobuf.Type | undefined;
-  const type = (): protobuf.Type => (known ??= lookupType(name));
+  const type = MESSAGE_TYPES[name];
   return {
     encode(value) {
-      const exact = isExact ? value : type().fromObject(value);
-      const bytes = written((writer) => type().encode(exact, writer));
+      const exact = isExact ? value : type.fromObject(value);
+      const bytes = written((writer) => type.encode(exact, writer));
       return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     },
     decode(bytes) {
       try {
-        return type().toObject(type().decode(bytes), TO_OBJECT) as T;
+        return type.toObject(type.decode(bytes), TO_OBJECT) as T;
       } catch (cause) {
         throw new Error(`${bytes.length} bytes are not a valid ${name} message`, { cause });
       }
@@ -72,17 +70,9 @@ function written(write: (writer: protobuf.Writer) => void): Uint8Array {
   return bytes;
 }
 
-function lookupType(name: string): protobuf.Type {
-  if (root === undefined) {
-    root = protobuf.Root.fromJSON(descriptor);
-    root.resolveAll();
-  }
-  return root.lookupType(name);
-}
-
 /** Creates a codec that converts values with `toPlain` before encoding, and with `fromPlain` after decoding. */
 export function createMappedCodec<Plain extends object, T>(
-  name: string,
+  name: keyof typeof MESSAGE_TYPES,
   toPlain: (value: T) => Plain,
   fromPlain: (plain: Plain) => T,
   options: CodecOptions = {},

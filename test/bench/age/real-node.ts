@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import { mkdir, rmdir, writeFile } from 'node:fs/promises';
 import { openCgroupTree } from '@runtime-enforcer/agent/containers/cgroup-tree';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
-import { nriCodecs } from '@runtime-enforcer/agent/nri/messages';
+import { NRI_CODECS } from '@runtime-enforcer/agent/nri/messages';
 import {
   type FakeRuntime,
   type FakeRuntimePlugin,
@@ -93,7 +93,7 @@ export class RealNode {
     await mkdir(`${this.#cgroupRoot}${cgroupsPath}`);
     this.#running.set(running, { pod, container, lender });
     this.#started++;
-    await this.#plugin?.call('RunPodSandbox', nriCodecs().runPodSandbox.encode({ pod: podToMessage(pod) }));
+    await this.#plugin?.call('RunPodSandbox', NRI_CODECS.runPodSandbox.encode({ pod: podToMessage(pod) }));
     await this.#moveInto(container);
     await this.#plugin?.createContainer(pod, container);
     await this.#plugin?.startContainer(pod, container);

@@ -5,7 +5,7 @@ import { hash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { uptime } from 'node:os';
 import { CONTAINER_LOG_DIRECTORY } from '@runtime-enforcer/agent/containers/kubelet-discovery';
-import { type NriContainer, nriCodecs, type NriPodSandbox } from '@runtime-enforcer/agent/nri/messages';
+import { type NriContainer, NRI_CODECS, type NriPodSandbox } from '@runtime-enforcer/agent/nri/messages';
 import {
   acceptPlugin,
   type FakeRuntimePlugin,
@@ -171,7 +171,7 @@ export class MemoryRuntime {
     };
     this.#sandboxes.set(uid, sandbox);
     this.#files.write(`${this.cgroupRoot}${sandbox.cgroupParent}/${sandbox.id}/cgroup.procs`, '');
-    const message = nriCodecs().runPodSandbox.encode({ pod: podToMessage(sandbox) });
+    const message = NRI_CODECS.runPodSandbox.encode({ pod: podToMessage(sandbox) });
     await this.#notify((plugin) => plugin.call('RunPodSandbox', message));
     return sandbox;
   }
