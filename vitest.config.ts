@@ -6,6 +6,7 @@ const CLUSTER_IN_MEMORY = 'test/{features,harness/memory-cluster}/**/*.test.ts';
 const ISOLATED = [
   // `vi.mock` replaces only a module that is not loaded yet, and affects later tests.
   'agent/src/cluster/init-runs.test.ts',
+  'agent/src/kernel/file-checks.test.ts',
   'agent/src/policies/interrupted-edit.test.ts',
   'kubectl-plugin/src/forecast/readiness.test.ts',
   'agent/src/nri/credential-candidates.test.ts',

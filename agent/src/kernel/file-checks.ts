@@ -11,6 +11,7 @@ import type { CountFailure } from './failures.ts';
 import type { NativeObject } from './native.ts';
 import { listPins, type PinDirectory } from './load/pins.ts';
 import { decidingProgramOf, PROBE_PROGRAMS, type ProbedHookName } from './load/return-probes.ts';
+import type { StampedCheck, Stamps } from './load/stamps.ts';
 
 /**
  * The kernel hooks at which bpf/file_checks.h checks interpreters, libraries and scripts. These names are also part of
@@ -75,6 +76,11 @@ export interface OwnedFileChecks extends FileChecks {
    * attaches those that the previous agent had pinned in the directory `replaced`.
    */
   prepare(next: PinDirectory, replaced: PinDirectory | undefined): Promise<void>;
+  /**
+   * Takes over the programs in `live` that an agent of this build has attached, so that they are not loaded again. Call
+   * it before the first `require`.
+   */
+  adopt(live: PinDirectory): Promise<void>;
   /** Declares that the maps pinned in `live` are in effect. Before this call, `reconcile` does nothing. */
   start(live: PinDirectory): void;
   /**
@@ -82,7 +88,7 @@ export interface OwnedFileChecks extends FileChecks {
    * only learning needed are left out.
    */
   takeEnforcedHooks(): ReadonlySet<FileHook>;
-  /** Returns the hooks whose return probes this agent has attached. */
+  /** Returns the hooks whose return probes this agent has attached or adopted. */
   probedHooks(): readonly ProbedHookName[];
   /** The error with which return probes could not be attached. The hooks then have their usual programs. */
   readonly probeProblem: string | undefined;
@@ -94,6 +100,7 @@ export interface OwnedFileChecks extends FileChecks {
 
 interface FileCheckParts {
   readonly load: (programs: readonly string[]) => Promise<NativeObject>;
+  readonly stamps: Stamps;
   readonly kind: AttachmentKind;
   /** Whether the exec check runs at return probes. */
   readonly usesProbes?: boolean;
@@ -105,7 +112,12 @@ interface FileCheckParts {
  * How a hook is checked: by one program that the kernel may skip, or at return probes. In both cases, the link that is
  * pinned under the hook's name denies by itself. An earlier release keeps only that link during a rollback.
  */
-type Form = 'plain' | 'probed';
+type Form = (typeof FORMS)[number];
+const FORMS = ['plain', 'probed'] as const;
+
+function toStampedCheck(hook: FileHook, form: Form): StampedCheck {
+  return { hook, form, pinNames: form === 'probed' ? [hook, ...probeProgramsOf(hook)] : [hook] };
+}
 
 export function createFileChecks(parts: FileCheckParts): OwnedFileChecks {
   return new AttachedFileChecks(parts);
@@ -121,12 +133,12 @@ class AttachedFileChecks implements OwnedFileChecks {
     open: createHolders(),
   };
   /**
-   * The kernel hooks to which this agent has attached a program. Programs that the previous agent attached are left
-   * out, so that this agent replaces them. They may come from another build.
+   * The kernel hooks whose programs are known to come from this build. Any other program that a previous agent has left
+   * attached is replaced.
    */
   readonly #attached = new Map<FileHook, Form>();
-  /** The hooks that are known to have no pins of return probes. */
-  readonly #withoutProbes = new Set<FileHook>();
+  /** The names of the pins that are known not to exist, so that each edit of a policy need not remove them again. */
+  readonly #detached = new Set<string>();
   #usesProbes: boolean;
   #enforced = new Set<FileHook>();
   #directory: PinDirectory | undefined;
@@ -187,6 +199,20 @@ class AttachedFileChecks implements OwnedFileChecks {
     await this.#attach(forms, next);
   }
 
+  async adopt(live: PinDirectory): Promise<void> {
+    for (const hook of FILE_HOOKS) {
+      for (const form of FORMS) {
+        if (await this.#parts.stamps.matches(live, toStampedCheck(hook, form)))
+          this.#attached.set(hook, form);
+      }
+    }
+    if (this.#attached.size > 0)
+      this.#parts.log.info(
+        { hooks: [...this.#attached.keys()] },
+        'kept the file checks of the previous agent',
+      );
+  }
+
   start(live: PinDirectory): void {
     this.#directory = live;
     if (FILE_HOOKS.some((hook) => this.#requiredForm(hook) !== undefined)) void this.reconcile();
@@ -228,9 +254,8 @@ class AttachedFileChecks implements OwnedFileChecks {
       if (form === undefined) this.#attached.delete(hook);
       // If the need has changed while programs were attached, the next turn follows it.
       if (form !== this.#attached.get(hook) || form === 'probed') continue;
-      if (!this.#withoutProbes.has(hook)) await detach(probeProgramsOf(hook), pins);
-      this.#withoutProbes.add(hook);
-      if (form === undefined) await detach([hook], pins);
+      for (const name of probeProgramsOf(hook)) await this.#detach(name, pins);
+      if (form === undefined) await this.#detach(hook, pins);
     }
   }
 
@@ -238,7 +263,6 @@ class AttachedFileChecks implements OwnedFileChecks {
     if (wanted.size === 0) return;
     const hooks = [...wanted.keys()];
     let probed = hooks.filter((hook) => wanted.get(hook) === 'probed');
-    for (const hook of probed) this.#withoutProbes.delete(hook);
     try {
       const programs = probed.flatMap((hook) => probeProgramsOf(hook).toReversed());
       await this.#attachPrograms(new Map(programs.map((name) => [name, name])), pins);
@@ -251,7 +275,14 @@ class AttachedFileChecks implements OwnedFileChecks {
     const programOf = (hook: FileHook): string =>
       `${hook}_${probed.includes(hook) ? 'answer' : this.#parts.kind}`;
     await this.#attachPrograms(new Map(hooks.map((hook) => [hook, programOf(hook)])), pins);
-    for (const hook of hooks) this.#attached.set(hook, probed.includes(hook) ? 'probed' : 'plain');
+    for (const hook of hooks) {
+      const form = probed.includes(hook) ? 'probed' : 'plain';
+      this.#attached.set(hook, form);
+      // The check works without its stamp, so no policy should fail for the lack of one.
+      await this.#parts.stamps.write(pins, toStampedCheck(hook, form)).catch((err: unknown) => {
+        this.#parts.log.warn({ err, hook }, 'failed to mark a file check; the next agent will load it again');
+      });
+    }
     this.#parts.log.info({ hooks, probed }, 'attached file checks');
   }
 
@@ -265,21 +296,23 @@ class AttachedFileChecks implements OwnedFileChecks {
     for (const [pin, name] of programs) {
       const program = object.programs.get(name);
       if (program === undefined) throw new Error(`the kernel object has no program ${name}`);
+      this.#detached.delete(pin);
       for (const path of [pins.replacingLink(pin), pins.program(pin)]) await rm(path, { force: true });
       program.pin(pins.program(pin));
       await program.attachPinned(pins.replacingLink(pin));
     }
     for (const pin of programs.keys()) await rename(pins.replacingLink(pin), pins.link(pin));
   }
+
+  async #detach(name: string, pins: PinDirectory): Promise<void> {
+    if (this.#detached.has(name)) return;
+    const paths = [pins.link(name), pins.replacingLink(name), pins.program(name)];
+    if (isFileHook(name)) paths.push(pins.stamp(name));
+    for (const path of paths) await rm(path, { force: true });
+    this.#detached.add(name);
+  }
 }
 
 function createHolders(): Record<Purpose, Set<unknown>> {
   return { protect: new Set(), monitor: new Set(), learning: new Set() };
-}
-
-async function detach(names: readonly string[], pins: PinDirectory): Promise<void> {
-  for (const name of names) {
-    for (const path of [pins.link(name), pins.replacingLink(name), pins.program(name)])
-      await rm(path, { force: true });
-  }
 }

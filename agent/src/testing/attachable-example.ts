@@ -54,6 +54,12 @@ export function attachableNative(native: Native): AttachableNative {
         attachable.onAttach(name);
         return program.attach();
       },
+      attachPinned: (path) =>
+        Promise.try(() => {
+          attachable.onAttach(name);
+          using link = program.attach();
+          link.pin(path);
+        }),
     };
   }
 }

@@ -20,6 +20,7 @@ import type { Native, RecordBatch } from '@runtime-enforcer/agent/kernel/native'
 import { acquireOwnership } from '@runtime-enforcer/agent/kernel/owner-lock';
 import { createNodeSettings } from '@runtime-enforcer/agent/kernel/node-settings';
 import { pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
+import { createStamps } from '@runtime-enforcer/agent/kernel/load/stamps';
 import { createRunningEnforcer } from '@runtime-enforcer/agent/kernel/load/running-enforcer';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createPolicyTable } from '@runtime-enforcer/agent/policies/policy-table';
@@ -86,6 +87,7 @@ async function open(native: Native, { options, log, failures }: KernelSideParts)
   createNodeSettings(maps.settings).reset();
   const running = createRunningEnforcer({
     fileChecks: createFileChecks({
+      stamps: createStamps(native, 'bench'),
       kind: 'lsm',
       log,
       countFailure,

@@ -42,6 +42,7 @@ const FILE_CHECKS = {
   require: () => undefined,
   reconcile: () => Promise.resolve(),
   prepare: () => Promise.resolve(),
+  adopt: () => Promise.resolve(),
   start: () => undefined,
   takeEnforcedHooks: () => new Set<never>(),
   probedHooks: () => [],

@@ -124,6 +124,8 @@ export async function openKernel(
     onAttach?: () => void;
     /** Attaches the copies of the program, although the kernel has return probes. */
     withoutProbes?: boolean;
+    /** Leaves the pinned file checks alone, like an agent that is killed before it gets to them. */
+    withoutFileChecks?: boolean;
     /** Inode number of the node's pid namespace, where that is not the guest's own. */
     pidNamespace?: number;
   } = {},
@@ -156,7 +158,7 @@ export async function openKernel(
   const table = await createPolicyTable({
     native,
     maps: enforcer.maps,
-    fileChecks: enforcer.fileChecks,
+    ...(options.withoutFileChecks !== true && { fileChecks: enforcer.fileChecks }),
     log,
     countFailure,
   });

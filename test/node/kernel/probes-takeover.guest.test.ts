@@ -8,12 +8,12 @@ import { promisify } from 'node:util';
 import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
 import { releaseNode } from '@runtime-enforcer/agent/kernel/load/node-control';
 import { listPins, pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
-import { OBJECTS, releaseDirectory } from '../../harness/kernel/guest-files.ts';
+import { OBJECTS } from '../../harness/kernel/guest-files.ts';
 import { LAST_RELEASE, LAST_WITHOUT_PROBES, type UntaggedRelease } from '../../harness/released/releases.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import type { Place } from './bound-place.ts';
 import { native, openKernel, type Kernel } from './kernel.ts';
-import { ALLOWED, createProbedPlace, EXECUTABLES, FORBIDDEN, SCRIPT } from './probed-place.ts';
+import { ALLOWED, createProbedPlace, enforceWithRelease, FORBIDDEN, SCRIPT } from './probed-place.ts';
 import { STORM_MIN, startStorm } from './storm.ts';
 
 const run = promisify(execFile);
@@ -36,18 +36,8 @@ describe('return probes and earlier releases', () => {
   let place: Place;
   let kernel: Kernel | undefined;
 
-  const runRelease = async ({ name }: UntaggedRelease): Promise<void> => {
-    const { cgroup, level, pid, mountNamespace } = place;
-    const policy = {
-      apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
-      kind: 'WorkloadPolicy',
-      metadata: { name: 'image', namespace: 'kernel' },
-      spec: { mode: 'protect', rulesByContainer: { app: { executables: EXECUTABLES } } },
-    };
-    const container = { cgroup, level, pid, mountNamespace, container: 'app' };
-    const task = { pinRoot: PIN_ROOT, capacity: CAPACITY, ...container, policies: [policy] };
-    await run(process.execPath, [`${releaseDirectory(name)}/pins.mjs`, JSON.stringify(task)]);
-  };
+  const runRelease = (release: UntaggedRelease): Promise<void> =>
+    enforceWithRelease(release, place, { pinRoot: PIN_ROOT, capacity: CAPACITY });
   const runAgent = async (objectPath: string, capacity: number): Promise<void> => {
     kernel = await openKernel(undefined, { pinRoot: PIN_ROOT, capacity, objectPath });
     await kernel.enforcer.fileChecks.reconcile();

@@ -12,26 +12,19 @@ import { KPROBES_SWITCH } from '../../harness/kernel/guest-files.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { enforce, type Place } from './bound-place.ts';
 import { openKernel, PIN_ROOT, probe, type Kernel } from './kernel.ts';
-import { ALLOWED, createProbedPlace, FILE_USE, FORBIDDEN, imagePolicy, SCRIPT } from './probed-place.ts';
+import {
+  ALLOWED,
+  ALLOWED_CALLS,
+  createProbedPlace,
+  DENIED,
+  FORBIDDEN_CALLS,
+  imagePolicy,
+  RAN,
+} from './probed-place.ts';
 
 const run = promisify(execFile);
 const PINS = pinDirectory(PIN_ROOT, ABI_VERSION);
 
-/** An exec, an interpreter, an mmap and an mprotect. */
-const FORBIDDEN_CALLS = [
-  [FORBIDDEN],
-  [SCRIPT],
-  [FILE_USE, 'exec', FORBIDDEN, '1'],
-  [FILE_USE, 'protect', FORBIDDEN, '1'],
-];
-const ALLOWED_CALLS = [
-  [ALLOWED],
-  [FILE_USE, 'exec', ALLOWED, '1'],
-  [FILE_USE, 'protect', ALLOWED, '1'],
-  [FILE_USE, 'read', FORBIDDEN, '1'],
-];
-const DENIED = ['EPERM', 'EPERM', 'exit 66', 'exit 66'];
-const RAN = ['ran', 'ran', 'ran', 'ran'];
 const KILLED = ['signal 9', 'signal 9', 'signal 9', 'signal 9'];
 
 describe('checks at return probes', () => {

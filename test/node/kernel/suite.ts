@@ -63,8 +63,10 @@ const ON_STABLE = [
 ];
 /** Needs the released agents, which are built for it. */
 const TAKEOVER = 'takeover';
+/** Needs the agent of the last release. */
+const KEPT_CHECKS = 'kept-checks';
 /** Each of these groups takes minutes and has its own guest. */
-const LIFE = ['lifecycle', TAKEOVER];
+const LIFE = ['lifecycle', TAKEOVER, KEPT_CHECKS];
 const LONG = ['paths', 'preemption'];
 /** Its result is the table of a page. */
 const INCIDENTS = 'incidents';
@@ -141,7 +143,15 @@ const BOOTS: readonly Boot[] = [
   {
     title: 'return probes, on Linux 7 without the BPF LSM',
     guest: { kernel: '7', append: WITHOUT_LSM },
-    suites: ['return-probes', PROBES_TAKEOVER, 'lifecycle', 'self-test', 'nested-node', 'denial-error'],
+    suites: [
+      'return-probes',
+      PROBES_TAKEOVER,
+      KEPT_CHECKS,
+      'lifecycle',
+      'self-test',
+      'nested-node',
+      'denial-error',
+    ],
     partly: ['return-probes'],
   },
 ];
@@ -172,6 +182,7 @@ export const run: RunSuite = async (report, scope) => {
   const has = (suite: string): boolean => boots.some(({ suites }) => suites.includes(suite));
   const releases = new Set(has(TAKEOVER) ? testedReleases(scope) : []);
   if (has(PROBES_TAKEOVER)) releases.add(LAST_WITHOUT_PROBES).add(LAST_RELEASE);
+  if (has(KEPT_CHECKS)) releases.add(LAST_RELEASE);
   payload.push(...(await releasesPayload(releases)));
   if (has(SHELLS) || has(RESTRICT)) {
     payload.push(

@@ -116,6 +116,31 @@ describe('opening the enforcer', () => {
     expect(marked(second)).toBe(true);
   });
 
+  /** Runs an agent whose policy checks libraries. Returns the IDs of the programs that check them. */
+  const checkLibraries = async (change?: Partial<OpenOptions>): Promise<number[]> => {
+    const enforcer = await open(change);
+    enforcer.fileChecks.require('policy', ['libraries']);
+    await enforcer.fileChecks.reconcile();
+    await enforcer.stop({ release: false });
+    return [programId('mmap'), programId('mprotect')];
+  };
+
+  it('keeps the file checks of the same build, also if they were attached with new maps', async () => {
+    const first = await checkLibraries();
+    expect(await checkLibraries()).toEqual(first);
+    const withNewMaps = await checkLibraries({ capacity: 256 });
+    expect(withNewMaps).not.toContain(first[0]);
+    expect(await checkLibraries({ capacity: 256 })).toEqual(withNewMaps);
+  });
+
+  it('replaces the file checks of another build, also if an agent has already replaced the exec check', async () => {
+    const first = await checkLibraries();
+    await open({ denialError: 'EACCES' });
+    const second = await checkLibraries({ denialError: 'EACCES' });
+    expect(opened.at(-1)?.attachment.adopted).toBe('adopted');
+    expect(second.filter((id) => first.includes(id))).toEqual([]);
+  });
+
   it('completes inherited allow-lists before it attaches another build', async () => {
     const first = await open();
     const dated = '/health/..2026_03_01_08_00_00.1111111111/ping.sh';

@@ -43,6 +43,7 @@ import {
 import { replaceLinks } from './program-links.ts';
 import { hasReturnProbes, randomProbeCookie, withCookies } from './return-probes.ts';
 import { createRunningEnforcer, type ReturnProbes } from './running-enforcer.ts';
+import { createStamps } from './stamps.ts';
 import { forgetLearned } from '../seen-reading.ts';
 import { convertReleasedTables } from '../shell-tables.ts';
 import { addShortenedEntries } from '../shortened-entries.ts';
@@ -185,12 +186,13 @@ async function openOverPinnedMaps(
   if (pins === undefined) return undefined;
   const pinned = openMatchingMaps(options, plan, live, pins.maps);
   if (pinned === undefined) return undefined;
-  const fileChecks = openFileChecks(options, plan, pinned);
+  const fileChecks = openFileChecks(options, plan, pinned, build);
   fileChecks.start(live);
   try {
     const isWhole = plan.programs.every((name) => pins.links.includes(name) && pins.programs.includes(name));
     const execLinks = pins.links.filter((name) => !isFileCheckPin(name));
     if (pins.build === build && isWhole && execLinks.length === plan.programs.length) {
+      await fileChecks.adopt(live);
       await removeOthers(options, live);
       return { maps: pinned, object: undefined, fileChecks, adopted: 'adopted', commit: undefined };
     }
@@ -220,7 +222,7 @@ async function openWithNewMaps(
   const replaced = await activePins(pinRoot, live);
   const object = await loadWithMarksOf(replaced, options, plan);
   const maps = createSharedMaps(object);
-  const fileChecks = openFileChecks(options, plan, maps);
+  const fileChecks = openFileChecks(options, plan, maps, build);
   const commit = async (): Promise<void> => {
     const next = pinDirectory(pinRoot, ABI_VERSION, 'next');
     await mkdir(next.path, { mode: 0o700 });
@@ -364,9 +366,11 @@ function openFileChecks(
   options: OpenOptions,
   plan: LoadPlan,
   maps: ReadonlyMap<string, NativeMap>,
+  build: string,
 ): OwnedFileChecks {
-  const { attachment, log, countFailure } = options;
+  const { native, attachment, log, countFailure } = options;
   return createFileChecks({
+    stamps: createStamps(native, build),
     kind: attachment.kind,
     usesProbes: hasReturnProbes(attachment.programs),
     log,

@@ -10,6 +10,7 @@ export const DEFAULT_PIN_ROOT = '/sys/fs/bpf/runtime-enforcer';
  *           map_<name>
  *           link_<program>
  *           program_<program>  for the program's statistics
+ *           stamp_<hook>       which build has attached a file check, see stamps.ts
  *           build_<digest>/    an empty directory that marks the links as complete
  * pinRoot/abi-<ABI>_next/      the replacement, while it is prepared
  */
@@ -20,6 +21,7 @@ const LINK_PREFIX = 'link_';
 const PROGRAM_PREFIX = 'program_';
 const REPLACING_SUFFIX = '_new';
 const BUILD_PREFIX = 'build_';
+const STAMP_PREFIX = 'stamp_';
 
 /** Builds the paths of the pins in one directory, such as `/sys/fs/bpf/runtime-enforcer/abi-1`. */
 export interface PinDirectory {
@@ -32,6 +34,7 @@ export interface PinDirectory {
   replacingLink(program: string): string;
   replacingProgram(name: string): string;
   build(digest: string): string;
+  stamp(hook: string): string;
 }
 
 export interface PinListing {
@@ -57,6 +60,7 @@ export function pinDirectory(root: string, abi: number, which: 'live' | 'next' =
     replacingLink: (program) => join(path, `${LINK_PREFIX}${program}${REPLACING_SUFFIX}`),
     replacingProgram: (name) => join(path, `${PROGRAM_PREFIX}${name}${REPLACING_SUFFIX}`),
     build: (digest) => join(path, `${BUILD_PREFIX}${digest}`),
+    stamp: (hook) => join(path, `${STAMP_PREFIX}${hook}`),
   };
 }
 

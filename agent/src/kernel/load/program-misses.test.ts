@@ -5,14 +5,14 @@ import { createMissReader } from './program-misses.ts';
 
 const ignore = (): void => undefined;
 
-function setUp() {
+function setUp(kernel = new Map<string, { id: number; misses: bigint }>()) {
   const fileChecks = createFileChecks({
     load: () => Promise.reject(new Error('nothing is loaded before the maps are in effect')),
+    stamps: { write: () => Promise.resolve(), matches: () => Promise.resolve(false) },
     kind: 'fmod_ret',
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
     countFailure: ignore,
   });
-  const kernel = new Map<string, { id: number; misses: bigint }>();
   const read = createMissReader({
     execPrograms: ['check_fmod_ret', 'check_copy'],
     read: (name) => kernel.get(name),
@@ -60,4 +60,11 @@ it('keeps the count of a program that is detached or replaced', () => {
   expect(read().total).toBe(3n);
   kernel.set('interpreter', { id: 2, misses: 1n });
   expect(read().byProgram.get('interpreter')).toBe(4n);
+});
+
+it('counts the skips of a kept file check from the start of the agent', () => {
+  const { fileChecks, kernel, read } = setUp(new Map([['mmap', { id: 1, misses: 40n }]]));
+  fileChecks.require('policy', ['libraries']);
+  kernel.set('mmap', { id: 1, misses: 42n });
+  expect(read().byProgram.get('mmap')).toBe(2n);
 });

@@ -37,11 +37,17 @@ export interface MissSources {
 
 /**
  * Returns a function that reads how often the kernel skipped the agent's BPF programs instead of running them. The
- * counts never decrease, even when a program is detached or replaced.
+ * counts never decrease, even when a program is detached or replaced. Those of the checks of interpreters and libraries
+ * start at 0, even if the agent has kept the programs of the previous agent.
  */
 export function createMissReader(sources: MissSources): () => ProgramMisses {
   const names = [...sources.execPrograms, ...DENYING_HOOKS];
   const previousById = new Map<number, bigint>();
+  // It is not known which of a kept program's earlier skips happened while only learning needed the program.
+  for (const hook of DENYING_HOOKS) {
+    const program = sources.read(hook);
+    if (program !== undefined) previousById.set(program.id, program.misses);
+  }
   const byProgram = new Map(names.map((name) => [name, 0n]));
   let total = 0n;
   return () => {
