@@ -92,20 +92,28 @@ static int load_uninterrupted(bpf_object *object)
 	return error;
 }
 
-std::shared_ptr<Object> load_object(const LoadRequest &request)
+std::shared_ptr<Object> open_object(const LoadRequest &request)
 {
 	Messages messages;
-	auto loaded = std::make_shared<Object>();
+	auto opened = std::make_shared<Object>();
 
-	loaded->object = bpf_object__open_file(request.path.c_str(), nullptr);
-	if (!loaded->object) {
+	opened->object = bpf_object__open_file(request.path.c_str(), nullptr);
+	if (!opened->object) {
 		const int error = errno;
 		fail(error, "load", request.path, error_text(error) + messages.suffix());
 	}
-	choose_programs(loaded->object, request);
+	choose_programs(opened->object, request);
 	for (const std::string &name : request.omitted_maps)
-		bpf_map__set_autocreate(find_map(loaded->object, name, request.path), false);
-	set_sizes(loaded->object, request);
+		bpf_map__set_autocreate(find_map(opened->object, name, request.path), false);
+	set_sizes(opened->object, request);
+	return opened;
+}
+
+std::shared_ptr<Object> load_object(const LoadRequest &request)
+{
+	const auto loaded = open_object(request);
+	Messages messages;
+
 	set_constants(loaded->object, request.constants, request.path);
 	reuse_maps(loaded->object, request);
 	if (const int error = load_uninterrupted(loaded->object))

@@ -62,16 +62,25 @@ static LoadRequest load_request(const Napi::CallbackInfo &info)
 	return request;
 }
 
-/* The program's own maps; those that libbpf makes for constants and globals stay its own. */
-static Napi::Array maps_of(Napi::Env env, const Object &object)
+/* The maps that the program declares, without the omitted ones and those that libbpf makes for globals. */
+static std::vector<bpf_map *> declared_maps(const Object &object)
 {
-	Napi::Array maps = Napi::Array::New(env);
+	std::vector<bpf_map *> maps;
 	bpf_map *map = nullptr;
 
 	bpf_object__for_each_map(map, object.object)
 	{
-		if (bpf_map__is_internal(map) || !bpf_map__autocreate(map))
-			continue;
+		if (!bpf_map__is_internal(map) && bpf_map__autocreate(map))
+			maps.push_back(map);
+	}
+	return maps;
+}
+
+static Napi::Array maps_of(Napi::Env env, const Object &object)
+{
+	Napi::Array maps = Napi::Array::New(env);
+
+	for (const bpf_map *map : declared_maps(object)) {
 		const std::string name = bpf_map__name(map);
 		Fd fd(fcntl(bpf_map__fd(map), F_DUPFD_CLOEXEC, 3));
 		if (!fd.valid())
@@ -116,6 +125,25 @@ static Napi::Value load_async(const Napi::CallbackInfo &info)
 	    object_to_javascript);
 }
 
+/* (objectPath, options) -> [{name, type, keySize, valueSize, maxEntries, flags}] */
+static Napi::Value read_map_definitions(const Napi::CallbackInfo &info)
+{
+	const auto object = open_object(load_request(info));
+	Napi::Array definitions = Napi::Array::New(info.Env());
+
+	for (const bpf_map *map : declared_maps(*object)) {
+		Napi::Object definition = Napi::Object::New(info.Env());
+		definition.Set("name", bpf_map__name(map));
+		definition.Set("type", static_cast<uint32_t>(bpf_map__type(map)));
+		definition.Set("keySize", bpf_map__key_size(map));
+		definition.Set("valueSize", bpf_map__value_size(map));
+		definition.Set("maxEntries", bpf_map__max_entries(map));
+		definition.Set("flags", bpf_map__map_flags(map));
+		definitions.Set(definitions.Length(), definition);
+	}
+	return definitions;
+}
+
 static Napi::Value close_object(const Napi::CallbackInfo &info)
 {
 	unwrap<Object>(info[0])->close();
@@ -126,6 +154,7 @@ void export_object(Napi::Env env, Napi::Object exports)
 {
 	exports.Set("load", Napi::Function::New<guarded<load>>(env));
 	exports.Set("loadAsync", Napi::Function::New<guarded<load_async>>(env));
+	exports.Set("readMapDefinitions", Napi::Function::New<guarded<read_map_definitions>>(env));
 	exports.Set("objectClose", Napi::Function::New<guarded<close_object>>(env));
 }
 

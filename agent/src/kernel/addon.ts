@@ -6,6 +6,7 @@ import { describeError } from '@runtime-enforcer/api/base/errors';
 import type {
   KernelProgram,
   LoadOptions,
+  MapDefinition,
   MapEntries,
   Native,
   NativeLink,
@@ -47,6 +48,7 @@ type AddonLoadOptions = Omit<LoadOptions, 'reuseMaps'> & {
 interface Addon {
   load(objectPath: string, options: AddonLoadOptions): ObjectDescription;
   loadAsync(objectPath: string, options: AddonLoadOptions): Promise<ObjectDescription>;
+  readMapDefinitions(objectPath: string, options: AddonLoadOptions): MapDefinition[];
   objectClose(object: Handle): void;
   programAttachPinned(program: Handle, path: string, cookie?: number): Promise<void>;
   programAttach(program: Handle): LinkDescription;
@@ -132,6 +134,8 @@ function bindNative(addon: Addon): Native {
     load: (objectPath, options) => toObject(addon, addon.load(objectPath, withMapHandles(options))),
     loadAsync: async (objectPath, options) =>
       toObject(addon, await addon.loadAsync(objectPath, withMapHandles(options))),
+    readMapDefinitions: (objectPath, options) =>
+      addon.readMapDefinitions(objectPath, withMapHandles(options)),
     createMap: ({ name, type, keySize, valueSize, maxEntries, flags = 0 }) =>
       toMap(addon, addon.createMap(type, keySize, valueSize, maxEntries, flags, name)),
     openPinnedMap: (path) => toMap(addon, addon.openPinnedMap(path)),

@@ -1,5 +1,5 @@
 import { LIST_ID_BYTES } from './gen/abi.ts';
-import type { NativeMap, NativeObject } from './native.ts';
+import type { MapDefinition, NativeMap, NativeObject } from './native.ts';
 import { allowedTableName, type LoadPlan } from './load/load-plan.ts';
 
 /**
@@ -72,9 +72,13 @@ export const OPTIONAL_MAPS: ReadonlySet<string> = new Set([
   'probe_tests',
 ]);
 
-/** Returns the maps of a loaded BPF object that are pinned, and therefore outlive the agent. */
+/** Returns whether a map is pinned, and therefore outlives the agent. */
+export function isSharedMap(name: string): boolean {
+  return !PRIVATE_MAPS.has(name);
+}
+
 export function createSharedMaps(object: NativeObject): Map<string, NativeMap> {
-  return new Map([...object.maps].filter(([name]) => !PRIVATE_MAPS.has(name)));
+  return new Map([...object.maps].filter(([name]) => isSharedMap(name)));
 }
 
 /** Converts BPF maps that are keyed by name into a {@link KernelMaps} object. Throws if a map is missing. */
@@ -110,13 +114,13 @@ export function createKernelMaps(maps: ReadonlyMap<string, NativeMap>, plan: Loa
   };
 }
 
-/** Returns whether a pinned map has the same type, sizes and flags as a newly created one, and so can be reused. */
-export function isSameDefinition(pinned: NativeMap, made: NativeMap): boolean {
+/** Returns whether a pinned map has the type, sizes and flags that this agent needs, and so can be reused. */
+export function isSameDefinition(pinned: NativeMap, wanted: MapDefinition): boolean {
   return (
-    pinned.type === made.type &&
-    pinned.keySize === made.keySize &&
-    pinned.valueSize === made.valueSize &&
-    pinned.maxEntries === made.maxEntries &&
-    pinned.flags === made.flags
+    pinned.type === wanted.type &&
+    pinned.keySize === wanted.keySize &&
+    pinned.valueSize === wanted.valueSize &&
+    pinned.maxEntries === wanted.maxEntries &&
+    pinned.flags === wanted.flags
   );
 }

@@ -51,6 +51,17 @@ describe('the maps of an object', () => {
     expect(thrownBy(() => table.lookup(key(1)))).toMatchObject({ code: 'EBADF' });
   });
 
+  test('have the definitions that can be read without a load', () => {
+    const options = {
+      programs: [],
+      omittedMaps: ['seen'],
+      maxEntries: { policies: 77 },
+      keySizes: { allowed_32: 8 },
+    };
+    using object = native.load(ENFORCER_OBJECT, options);
+    expect([...object.maps.values()]).toMatchObject(native.readMapDefinitions(ENFORCER_OBJECT, options));
+  });
+
   test('take other capacities and key sizes', () => {
     const object = native.load(RECORDS_OBJECT, {
       programs: [],

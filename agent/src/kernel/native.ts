@@ -159,6 +159,8 @@ export interface NewMap {
   readonly flags?: number;
 }
 
+export type MapDefinition = Required<NewMap>;
+
 export interface NativeLock {
   release(): void;
 }
@@ -172,6 +174,11 @@ export interface Native {
   load(objectPath: string, options: LoadOptions): NativeObject;
   /** Loads a BPF object file into the kernel on a worker thread. */
   loadAsync(objectPath: string, options: LoadOptions): Promise<NativeObject>;
+  /**
+   * Returns the definitions of the maps that `load` would create. That is far cheaper than a load without programs,
+   * for which libbpf still relocates the object's functions.
+   */
+  readMapDefinitions(objectPath: string, options: LoadOptions): readonly MapDefinition[];
   createMap(map: NewMap): NativeMap;
   openPinnedMap(path: string): NativeMap;
   openPinnedLink(path: string): NativeLink;

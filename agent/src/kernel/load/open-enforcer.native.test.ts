@@ -109,11 +109,18 @@ describe('opening the enforcer', () => {
     mark(first);
     const id = programId('check_lsm');
     await first.stop({ release: false });
-    const second = await open();
+    const second = await open({ native: { ...native, load: () => expect.fail('maps were created') } });
     expect(second.attachment.adopted).toBe('adopted');
     expect(native.loads).toHaveLength(1);
     expect(programId('check_lsm')).toBe(id);
     expect(marked(second)).toBe(true);
+  });
+
+  it('adds a map that an earlier release did not have, and keeps the others', async () => {
+    mark(await open());
+    unlinkSync(join(pinRoot, ABI, 'map_init_volumes'));
+    expect(marked(await open({ kernelRelease: '6.12.1' }))).toBe(true);
+    expect(names()).toContain('map_init_volumes');
   });
 
   /** Runs an agent whose policy checks libraries. Returns the IDs of the programs that check them. */

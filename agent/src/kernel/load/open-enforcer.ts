@@ -18,6 +18,7 @@ import {
 } from './load-plan.ts';
 import {
   isSameDefinition,
+  isSharedMap,
   createKernelMaps,
   createSharedMaps,
   OPTIONAL_MAPS,
@@ -29,6 +30,7 @@ import {
   type NativeMap,
   type NativeObject,
   type LoadOptions,
+  type MapDefinition,
 } from '../native.ts';
 import { createNodeSettings } from '../node-settings.ts';
 import {
@@ -272,11 +274,9 @@ async function loadWithMarksOf(
   if (replaced === undefined || (await listPins(replaced))?.maps.includes(MARKS) !== true)
     return await load(options, plan);
   using marks = options.native.openPinnedMap(replaced.map(MARKS));
-  const made = createMaps(options, plan);
-  const wanted = made.maps.get(MARKS);
-  const isUsable = wanted !== undefined && isSameDefinition(marks, wanted);
-  made.close();
-  if (isUsable) return await load(options, plan, new Map([[MARKS, marks]]));
+  const wanted = readSharedMaps(options, plan).find(({ name }) => name === MARKS);
+  if (wanted !== undefined && isSameDefinition(marks, wanted))
+    return await load(options, plan, new Map([[MARKS, marks]]));
   options.countFailure('carry_over');
   options.log.warn(
     { pins: replaced.path },
@@ -406,10 +406,13 @@ function logVerifierError(
   );
 }
 
-/** Creates empty maps with the definitions from the object file, without loading any program. */
-function createMaps({ native, objectPath }: OpenOptions, plan: LoadPlan): NativeObject {
-  const { omittedMaps, maxEntries, keySizes } = plan;
-  return native.load(objectPath, { programs: [], omittedMaps, maxEntries, keySizes });
+function toMapOptions({ omittedMaps, maxEntries, keySizes }: LoadPlan): LoadOptions {
+  return { programs: [], omittedMaps, maxEntries, keySizes };
+}
+
+/** Returns the definitions of the maps that this agent pins. */
+function readSharedMaps({ native, objectPath }: OpenOptions, plan: LoadPlan): MapDefinition[] {
+  return native.readMapDefinitions(objectPath, toMapOptions(plan)).filter(({ name }) => isSharedMap(name));
 }
 
 /**
@@ -426,14 +429,21 @@ function openMatchingMaps(
   const { native, log } = options;
   const opened = new Map<string, NativeMap>();
   let why: string | undefined;
-  using made = createMaps(options, plan);
+  const definitions = readSharedMaps(options, plan);
+  const added = definitions
+    .map(({ name }) => name)
+    .filter((name) => OPTIONAL_MAPS.has(name) && !names.includes(name));
+  if (added.length > 0) {
+    using made = native.load(options.objectPath, toMapOptions(plan));
+    for (const name of added) made.maps.get(name)?.pin(live.map(name));
+  }
   try {
-    for (const [name, map] of createSharedMaps(made)) {
-      const isAdded = OPTIONAL_MAPS.has(name) && !names.includes(name);
-      if (isAdded) map.pin(live.map(name));
-      const pinned = isAdded || names.includes(name) ? native.openPinnedMap(live.map(name)) : undefined;
+    for (const wanted of definitions) {
+      const { name } = wanted;
+      const pinned =
+        added.includes(name) || names.includes(name) ? native.openPinnedMap(live.map(name)) : undefined;
       if (pinned !== undefined) opened.set(name, pinned);
-      if (pinned === undefined || !isSameDefinition(pinned, map)) {
+      if (pinned === undefined || !isSameDefinition(pinned, wanted)) {
         why ??= pinned === undefined ? `map ${name} is missing` : `map ${name} has another size or type`;
       }
     }
