@@ -51,7 +51,7 @@ struct LoadRequest {
 	std::vector<std::pair<std::string, std::shared_ptr<Map>>> reused_maps;
 };
 
-/* Reads the object file, chooses its programs and maps, and sets the maps' sizes. The kernel is not called. */
+/* Reads the object file and chooses its programs, maps and sizes, without loading anything. */
 std::shared_ptr<Object> open_object(const LoadRequest &request);
 
 /* Opens, adjusts and loads the object. Throws a Failure that names what did not fit, with the verifier's log.
