@@ -20,7 +20,7 @@ import {
 } from './rounds/scene.ts';
 
 const ROUND = 'protect cluster --mode protect --ready-after 7d';
-const REVIEW = '"policy allow only-images ns/shop --from-violations" lists them';
+const REVIEW = '"policy allow cwp/only-images ns/shop --from-violations" lists them';
 const [PLAIN, WITH_OPTION] = [shell('hostname'), shell('hostname -f')];
 
 async function runPrinted(cluster: MemoryCluster, output: string): Promise<void> {
@@ -93,7 +93,7 @@ it('lists as not allowed only the shell commands that it left out of one policy'
   expect(leftOut).toMatch(/shell command: hostname; sh\n.*\n.*\n +No narrow rule/);
 });
 
-it("advises a review that allows nothing in a namespace's own policy", async () => {
+it("advises a review that allows no suspected command in a namespace's own policy", async () => {
   const cluster = await startCluster();
   await monitor(cluster, 'namespace shop');
   await cluster.run("policy set only-images '*' violationArguments=Record --wait");
@@ -103,7 +103,7 @@ it("advises a review that allows nothing in a namespace's own policy", async () 
   await pass(cluster, '7d');
   const preview = await cluster.run('protect namespace shop --mode protect --ready-after 7d');
   const [, review = ''] = /"(policy allow .*)" lists them/.exec(preview) ?? expect.fail(preview);
-  expect(await cluster.run(review)).toContain('shell command: date; id');
+  expect(await cluster.run(`${review} --yes`)).toContain('shell command: date; id');
   await cluster.untilQuiet();
   expect(web.exec(...extended)).toBe('reported');
 });

@@ -2,9 +2,9 @@
 // version was deployed. In monitor mode, that version keeps running, so each shell command that it runs can be
 // recorded. In protect mode, the application may crash at each denial, so every crash would reveal only one more
 // command.
-import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
-import { isInScope, type NarrowScope } from '../evidence/narrow-scope.ts';
+import { hasBulkAllow, isInScope, type NarrowScope } from '../evidence/narrow-scope.ts';
 import { recordsOf } from '../evidence/links.ts';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -21,7 +21,7 @@ import { findSuspectedAttacks } from './suspected-attacks.ts';
  */
 const RELEASE_MS = 3_600_000;
 
-/** A workload whose shells a cluster policy denies, while their commands are not recorded. */
+/** A workload whose shells the policy of its cluster or namespace denies, while their commands are not recorded. */
 export interface BlockedWorkload {
   readonly workload: WorkloadReference;
   /** The workload's active violations for denied shells. */
@@ -51,8 +51,8 @@ export function findBlockedWorkload(advice: Advice<ViolationRecord>): BlockedWor
   const { policy, policies, exec, scope, options, nowMs } = advice;
   if (!isDeniedShellStart(exec) || !options.some(({ kind }) => kind === 'record')) return undefined;
   // The suggested repair is temporary monitor mode, followed by `policy allow --from-violations -A`. The first needs a
-  // workload that an exception can name, and the second works only for a cluster policy.
-  if (managerOf(policy) === undefined || isTrial(policy) || scope?.workload === undefined) return undefined;
+  // workload that an exception can name, and the second does not work for a workload's own policy.
+  if (!hasBulkAllow(policy) || isTrial(policy) || scope?.workload === undefined) return undefined;
   if (rulesForRecord(policy.spec, exec, nowMs).mode !== 'protect') return undefined;
 
   if (hasSignOfAttack(advice, scope)) return undefined;

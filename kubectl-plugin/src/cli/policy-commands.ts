@@ -165,7 +165,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'allow',
       summary: 'Allow a program, or what the violations report',
       details:
-        'Write each path as an absolute path with all symbolic links resolved. On Debian, for example, /bin/sh is /usr/bin/dash. What the policy already allows stays allowed. The container "*" stands for defaultRules, which apply to every container that has no rules of its own.\n\nFor a cluster policy, the command adds an exception, so that the policy stays as strict for everything else. With --from-violations, the exception covers the workload that had the violation. For an injected sidecar, or a Deployment that an operator generates for each version, it covers the image instead.\n\nWith --from-violations and -A, and without --workload or --image, "policy allow" allows only shell commands. It shows the shell commands that were recorded in monitor mode, asks for confirmation, and allows each workload its own shell commands. To do that in one namespace, write ns/NAME instead of -A.\n\nFor one policy, --from-violations exits with 3 if it leaves out a violation, and with 1 if --id names it.\n\nTo change when an exception ends, repeat the command with another --for.',
+        'Write each path as an absolute path with all symbolic links resolved. On Debian, for example, /bin/sh is /usr/bin/dash. What the policy already allows stays allowed. The container "*" stands for defaultRules, which apply to every container that has no rules of its own.\n\nFor a cluster policy, the command adds an exception, so that the policy stays as strict for everything else. With --from-violations, the exception covers the workload that had the violation. For an injected sidecar, or a Deployment that an operator generates for each version, it covers the image instead.\n\nWith --from-violations and -A, and without --workload or --image, "policy allow" allows only shell commands. It shows the shell commands that were recorded in monitor mode, asks for confirmation, and allows each workload its own shell commands. To do that in one namespace, write ns/NAME instead of -A. That form also works for the policy of "protect namespace --restrict".\n\nFor one policy, --from-violations exits with 3 if it leaves out a violation, and with 1 if --id names it.\n\nTo change when an exception ends, repeat the command with another --for.',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowablePaths' }],
       options: [
         {
@@ -207,6 +207,10 @@ export const POLICY_COMMANDS: CommandSpec = {
         [
           'policy allow only-images --from-violations -A',
           'Review the recorded shell commands of all workloads, and allow them',
+        ],
+        [
+          'policy allow only-images ns/shop --from-violations',
+          'Do the same for the workloads of one namespace',
         ],
         [
           'policy allow only-images app /data/tool --workload deploy/web --for 2h --reason "migration"',

@@ -54,6 +54,10 @@ const RESTRICT: readonly OptionSpec[] = [
     help: 'also forbid applications to start a shell; kubectl exec, probes and hooks may still start one',
   },
   {
+    flags: '--record',
+    help: 'record the arguments of violations, to see and allow shell commands; arguments can contain secrets',
+  },
+  {
     flags: '--allow-learned',
     help: 'with --restrict: add exceptions for the shell commands that the agents have recorded',
   },
@@ -78,6 +82,8 @@ const ROLLOUT: readonly OptionSpec[] = [
 ];
 
 const FIRST_STEP = "Report programs that are not from their image, and applications' shells";
+const GRADUAL_STEP =
+  'Start denying only in the workloads that are ready and were monitored for seven days. The others stay in monitor mode';
 
 const STARTS_IN_MONITOR_MODE =
   'A new policy starts in monitor mode: it reports violations, and denies nothing until you give --mode protect.';
@@ -91,8 +97,8 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
       'The policy of a cluster or a namespace allows the unchanged files of each container\'s image, the files on read-only volumes, and the files that init containers left on an emptyDir. It applies to every pod in addition to the pod\'s own policy, and no pod restarts. With --restrict, applications may not start a shell, but kubectl exec keeps its shell.\n\nThe policy of a workload allows only the programs that the agents have learned from that workload. The pods get a label that names the policy, so they are replaced. With --restrict, the programs that only the entrypoint, probes and hooks need are reserved for them, and kubectl exec loses its shell. "protect deploy/web" is short for "protect workloads deploy/web".',
     implied: 'workloads',
     examples: [
-      ['protect cluster --restrict', FIRST_STEP],
-      ['protect cluster --mode protect', 'After you have reviewed the violations, start denying them'],
+      ['protect cluster --restrict --record', FIRST_STEP],
+      ['protect cluster --mode protect --ready-after 7d', GRADUAL_STEP],
       ['protect namespace shop', 'In one namespace, report only the programs that are not from their image'],
       ['protect deploy/web -n shop', 'Give a Deployment its learned allow-list, in monitor mode'],
     ],
@@ -126,14 +132,11 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
           CONVERT,
           ...WRITE,
         ],
-        mainOptions: ['--mode', '--ready-after', '--restrict', '--selector', '--dry-run'],
+        mainOptions: ['--mode', '--ready-after', '--restrict', '--record', '--dry-run'],
         examples: [
-          ['protect cluster --restrict', FIRST_STEP],
-          ['protect cluster --mode protect', 'After you have reviewed the violations, start denying them'],
-          [
-            'protect cluster --mode protect --ready-after 7d',
-            'Start denying only in the workloads that are ready and were monitored for seven days. The others stay in monitor mode',
-          ],
+          ['protect cluster --restrict --record', FIRST_STEP],
+          ['protect cluster --mode protect --ready-after 7d', GRADUAL_STEP],
+          ['protect cluster --mode protect', 'Start denying in all workloads at once'],
           ['protect cluster', 'Report only the programs that are not from their image'],
           [
             'protect cluster -l stage=production --dry-run',
@@ -150,15 +153,13 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
           'The command creates the policy only-images in each namespace. If a namespace already has its own policy for all pods, the command updates that policy instead. A new policy allows the unchanged files of each container\'s image, the files on read-only volumes, and the files that init containers left on an emptyDir. No pod restarts.\n\n"protect cluster --help" explains when a workload is ready for --ready-after. Without that option, the command fails instead of denying an entrypoint or a program of a privileged DaemonSet, also with --yes.\n\nOn a terminal, the command asks before the policy starts denying. In a script it does not ask. It then waits until the nodes have loaded the policy, unless you give --no-wait or -o.',
         operands: [{ ...NAMESPACE, repeated: true }],
         options: [MODE, READY_AFTER, ...RESTRICT, ...ENFORCE, CONVERT, ...WRITE],
-        mainOptions: ['--mode', '--ready-after', '--restrict', '--dry-run'],
+        mainOptions: ['--mode', '--ready-after', '--restrict', '--record', '--dry-run'],
         examples: [
+          ['protect namespace shop --restrict --record', FIRST_STEP],
+          ['protect namespace shop --mode protect --ready-after 7d', GRADUAL_STEP],
           [
             'protect namespace shop billing',
-            'In two namespaces, report every program that is not from its image',
-          ],
-          [
-            'protect namespace shop --mode protect',
-            'After you have reviewed the violations, start denying them',
+            'In two namespaces, report only the programs that are not from their image',
           ],
         ],
         load: async () => (await import('../commands/protect.ts')).protectNamespaces,

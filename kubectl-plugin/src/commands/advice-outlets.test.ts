@@ -163,10 +163,10 @@ async function cross(situation: Situation, places: readonly string[]): Promise<s
           .replace('This may be an attack in', ''),
       ).not.toMatch(/attack|payload|injection/i);
     for (const line of printed.match(/(?<=kubectl runtime-enforcer )policy (?:allow|set) .*/g) ?? []) {
-      if (line.includes('violationArguments=Omit')) continue;
       const words = execFileSync('sh', ['-c', String.raw`printf '%s\0' ${line}`], { encoding: 'utf8' });
       const next = applied === 'OPEN' ? cluster : createScene(situation);
-      await print(next, words.split('\0').slice(0, -1));
+      const confirmation = line.includes(' ns/shop ') ? ['--yes'] : [];
+      await print(next, [...words.split('\0').slice(0, -1), ...confirmation]);
       const effect = line.includes('violationArguments=Record') ? 'record' : effectOn(next, asked);
       if (effect !== undefined) effects.add(`${place}>${effect}`);
     }
@@ -184,7 +184,7 @@ it.each<[string, Situation, string]>([
   [
     'honest texts',
     { rules: NO_SHELLS, records: [start('ping -c1 a'), start('ping -c1 b')] },
-    `${NARROW} button=narrow all=narrow id=narrow preview>narrow learned=narrow learned>narrow`,
+    `${NARROW} button=narrow all=narrow id=narrow switch>narrow preview>narrow learned=narrow learned>narrow`,
   ],
   [
     'a text that was not recorded',
@@ -228,7 +228,7 @@ it.each<[string, Situation, string]>([
       rules: { ...NO_SHELLS, allowedShellCommands: ['echo Hello {}{}?'] },
       records: [start('echo Hello New York')],
     },
-    `${NARROW} button=narrow all=narrow id=narrow preview>narrow learned=narrow learned>narrow`,
+    `${NARROW} button=narrow all=narrow id=narrow switch>narrow preview>narrow learned=narrow learned>narrow`,
   ],
 ])('under shells: Deny, %s', async (_, situation, expected) => {
   expect(await cross(situation, Object.keys(PLACES))).toBe(expected);

@@ -60,8 +60,8 @@ const allowForAllWorkloads = createWriteCommand(
         `with ${quote(extras[0])}, --all-namespaces requires --image or --workload`,
         'without --image or --workload, --from-violations -A allows only the recorded shell commands, permanently and for all workloads',
       );
-    const name = policyName(operand);
-    return await planBulkAllow(await connect(), { name, namespace, reason: options.text('reason') });
+    policyName(operand);
+    return await planBulkAllow(await connect(), { operand, namespace, reason: options.text('reason') });
   },
 );
 

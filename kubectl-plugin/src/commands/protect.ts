@@ -110,6 +110,7 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
     mode: modeOf(options),
     converts: options.flag('convert'),
     allowsLearned,
+    records: options.flag('record'),
     enforcesEntrypoints: namespacesIn('enforce-entrypoints'),
     enforcesPrivileged: namespacesIn('enforce-privileged'),
     readyAfter: readReadyAfter(options),

@@ -25,8 +25,6 @@ const [SERVER, SHELL] = ['/usr/bin/server', '/usr/bin/dash'];
 const [STARTED, SOON, NEXT_DAY] = ['2026-01-31T12:00:00Z', '2026-01-31T12:00:05Z', '2026-02-01T12:00:00Z'];
 const PINGS = ['a', 'bb', 'c1', 'www.d'].map((host) => `ping -c1 ${host}.example`);
 const RECORD = /To record [^\n]*?:\s+(kubectl runtime-enforcer .*)/;
-const END_RECORDING =
-  /(?:To end the recording|stop recording arguments)[^\n]*?:\s+(kubectl runtime-enforcer .*)/;
 const ALLOW = /To allow .*shell command.*?, if intended:\s+(.*)/;
 const LAST_RESORT =
   /As the last resort, run the following command\. The risk is that .* including a command that an attacker has injected:\s+(.*)/;
@@ -202,8 +200,6 @@ describe('by printed commands alone, an application keeps its texts and an injec
     expect(await passing(seen, 'api-0')).toEqual([]);
 
     expect([isRecording('web'), isRecording('web', Date.now() + 8 * 86_400_000)]).toEqual([true, false]);
-    await follow(END_RECORDING, adoption);
-    expect(isRecording('web')).toBe(false);
   });
 });
 
@@ -377,12 +373,12 @@ describe('after a denial', () => {
     },
   );
 
-  it('violations prints the offer, and how to end the recording', async () => {
-    const { run, follow, passing, isRecording } = await deny(PINGS);
+  it('violations prints the offer, and no end of the recording', async () => {
+    const { run, follow, passing } = await deny(PINGS);
     const offer = await run('violations');
     await follow(ALLOW, offer);
-    await follow(END_RECORDING, offer);
-    expect([await passing(['ping -c1 other']), isRecording('web')]).toEqual([['ping -c1 other'], false]);
+    expect(await passing(['ping -c1 other'])).toEqual(['ping -c1 other']);
+    expect(offer).not.toContain('violationArguments');
   });
 
   it('the next segment of an archive runs, and no past one is stored', async () => {
@@ -465,9 +461,10 @@ describe('the arguments of the agents', () => {
     expect(output).toContain('arguments can contain secrets');
   });
 
-  it('the adoption prints how to end that recording', async () => {
-    const { run, follow, isRecording } = await preview(['--learn-commands']);
-    await follow(END_RECORDING, await run('protect cluster --mode protect --no-wait'));
+  it('the adoption says that the recording goes on, and policy set ends it', async () => {
+    const { run, isRecording } = await preview(['--learn-commands']);
+    expect(await run('protect cluster --mode protect --no-wait')).toContain('still being recorded');
+    await run('policy set only-images * violationArguments=Omit -A');
     expect(isRecording('web')).toBe(false);
   });
 });

@@ -10,6 +10,8 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { groupsOf } from '../base/groups.ts';
+import { toKey } from '../base/prose.ts';
+import { hasBulkAllow } from '../evidence/narrow-scope.ts';
 import { indentLine, type Line, type Message } from '../base/line.ts';
 import { ATTACK_TITLE, formatBranches, joinEqualParagraphs, NEED_TITLE } from '../output/paragraphs.ts';
 import { counted } from '../output/named.ts';
@@ -30,8 +32,8 @@ import {
   type StoredAdvice,
   withoutBlocked,
 } from '../views/advice/next-steps.ts';
-import { adviseOnRecordingEnd, describeSuggestions } from '../views/advice/shell-suggestions.ts';
-import { explainCommand, policyOperand } from '../views/advice/violation-remedies.ts';
+import { describeSuggestions } from '../views/advice/shell-suggestions.ts';
+import { bulkAllowCommand, explainCommand, policyOperand } from '../views/advice/violation-remedies.ts';
 import { adviseOnRelease, withoutRecording } from '../views/advice/release-steps.ts';
 import { adviseNow, findShellSuggestions, type ShellSuggestion } from '../advice/present-advice.ts';
 import { fetchClusterPolicies } from '../forecast/listed-readiness.ts';
@@ -287,24 +289,26 @@ function describeNeeds(needs: readonly Needs[]): Line[] {
   const offers = needs.flatMap((each) => each.offers);
   return [
     ...advice,
-    ...describeSuggestions(offers, 'violations', adviseOnRecordingEnd),
+    ...describeSuggestions(offers, 'violations'),
     ...adviseOnAllWorkloads(offers),
     ...needs.flatMap(({ releaseSteps = [] }) => releaseSteps),
   ];
 }
 
 /**
- * Suggests `policy allow --from-violations -A` for a cluster policy, if the user would otherwise have to run several
- * commands to allow its recorded shell commands.
+ * Suggests allowing the recorded shell commands of all workloads of a policy at once, if the user would otherwise have
+ * to run several commands.
  */
 function adviseOnAllWorkloads(offers: readonly ShellSuggestion[]): Message[] {
   const served = offers.filter(({ steps }) =>
     steps.some(({ options }) => findApplied(options, '--from-violations -A')),
   );
-  const commands: Command[] = [];
-  for (const [manager, own] of Map.groupBy(served, ({ policy }) => managerOf(policy)))
-    if (manager !== undefined && own.length > 1)
-      commands.push(plugin`policy allow ${manager} --from-violations -A --dry-run`);
+  const commands = groupsOf(
+    served.filter(({ policy }) => hasBulkAllow(policy)).map(({ policy }) => bulkAllowCommand(policy, 'all')),
+    toKey,
+  )
+    .filter((equal) => equal.length > 1)
+    .map(([command]) => command.with('--dry-run'));
   return commands.length === 0
     ? []
     : [

@@ -104,6 +104,16 @@ export function scopeFor(
   return managerOf(policy) !== undefined || deniesShells ? narrowestScope(exec) : undefined;
 }
 
+/**
+ * Whether `policy allow POLICY ns/NAME --from-violations` works for a policy, which needs an exception for each workload.
+ * It works for the copy of a cluster policy, and for a namespace's own policy for all pods if that denies shells.
+ */
+export function hasBulkAllow(policy: WorkloadPolicy): boolean {
+  const { binding, defaultRules } = policy.spec;
+  if (managerOf(policy) !== undefined) return true;
+  return binding.allPods === true && isEnabled(defaultRules?.executables, 'shells');
+}
+
 export function isInScope(container: WorkloadContainer, scope: NarrowScope | undefined): boolean {
   if (scope?.image !== undefined) return repositoryOfRecord(container) === scope.image;
   return scope === undefined || isDeepStrictEqual(toWorkloadScope(container), scope);

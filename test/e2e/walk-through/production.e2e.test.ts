@@ -80,16 +80,18 @@ it('has a workload that starts a shell before any text is recorded', async () =>
 
 it.each(SECTIONS)('$title', (section) => play(section));
 
-it('has changed the policy only with commands that the plugin has printed', () => {
+it('has started the recording with a command that the plugin has printed', () => {
   const printed = [...reader.printed.values()].join('\n');
-  const changes = [...reader.printed.keys()].filter((command) => command.startsWith(`${PLUGIN} policy set `));
-  expect(changes.length).toBeGreaterThan(1);
+  const changes = [...reader.printed.keys()].filter((command) =>
+    command.includes('violationArguments=Record'),
+  );
+  expect(changes).toHaveLength(1);
   for (const command of changes) expect(printed).toContain(command.replace(' --wait', ''));
 });
 
 it('has left nothing to do before the second round, and has noted the start from before the recording', () => {
   const preview = reader.printed.get(PREVIEW);
-  expect(preview?.match(/^warning: .*/gm)).toEqual([expect.stringContaining('still being recorded')]);
+  expect(preview).not.toContain('warning: ');
   expect(preview).toContain(
     'Deployment shop/web: the workload started a shell whose command was not recorded',
   );

@@ -204,7 +204,7 @@ it('repairs an unprepared release after one failed rollout, with the printed com
   const advice = await typeAs('administrator', explain, ['…An attack can look the same…']);
   const commands = advice.slice(advice.indexOf('An attack can look')).match(/(?<=^ +)kubectl .*/gm) ?? [];
   for (const command of commands) {
-    if (command !== grantFor('blog')) {
+    if (!command.endsWith('ns/blog --from-violations')) {
       await typeAs(personFor(command), command);
       continue;
     }

@@ -64,7 +64,7 @@ export class Administrator {
   async takeRound(): Promise<void> {
     const output = await this.#desk.type(fromGuide('--ready-after 7d\n'));
     this.isDone =
-      output.includes('violationArguments=Omit') && findCommands(output, 'policy protect').length === 0;
+      output.includes('left none in monitor mode') && findCommands(output, 'policy protect').length === 0;
     if (this.isDone) await this.#desk.type(fromGuide('violationArguments=Omit'));
     if (output.includes('--from-violations -A')) this.hasMoreToGrant = true;
     for (const line of findHonestGrants(output)) await this.#desk.type(line);

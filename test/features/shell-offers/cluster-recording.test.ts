@@ -1,4 +1,4 @@
-// Monitor mode records texts with one command, and each switch to protect mode names the recordings that still run.
+// Monitor mode records texts with one command, and each switch to protect mode says if a recording still runs.
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
@@ -18,7 +18,7 @@ async function print(cluster: MemoryCluster, line: string): Promise<string> {
   return stdout + stderr;
 }
 
-it('one printed command records in all namespaces, also in a later one, until the printed end', async () => {
+it('one printed command records in all namespaces, also in a later one, until it is turned off', async () => {
   const cluster = await startCluster({ learning: true });
   const web = await cluster.deploy('web');
   const blog = await cluster.deploy('blog', { namespace: 'blog' });
@@ -30,14 +30,14 @@ it('one printed command records in all namespaces, also in a later one, until th
   for (const line of ['violations -A', `explain deploy/web ${SHELL}`, 'policy show cluster-policy']) {
     const output = await print(cluster, line);
     expect(recordingCommandsIn(output)).toEqual([RECORD]);
-    expect(output).toMatch(/arguments of all violations in the whole cluster .*secrets.* a week/);
+    expect(output).toMatch(/arguments of all violations in the whole cluster .*secrets/);
   }
 
   // The name of the cluster policy is also that of a namespace's policy.
   await cluster.run('protect namespace shop --yes');
   const started = await cluster.run(`${RECORD} --wait`);
   expect(started).toMatch(/warning: the policy will record the arguments of all violations.*secrets/);
-  expect(recordingCommandsIn(started)).toEqual([END]);
+  expect(recordingCommandsIn(started)).toEqual([]);
   const late = await cluster.deploy('late', { namespace: 'late' });
   await cluster.untilQuiet();
   for (const each of [web, blog, late]) each.exec(SHELL, shell('uptime'));
@@ -45,7 +45,7 @@ it('one printed command records in all namespaces, also in a later one, until th
 
   const switched = await cluster.run('protect cluster --mode protect --yes');
   expect(switched).toContain(STILL_RECORDED);
-  expect(recordingCommandsIn(switched)).toEqual([END]);
+  expect(recordingCommandsIn(switched)).toEqual([]);
   await cluster.run(`${END} --wait`);
   web.exec(SHELL, shell('secret'));
   expect(await print(cluster, 'violations -A -o wide')).not.toContain('sh -c secret');
@@ -94,7 +94,7 @@ it.each<[string, readonly string[]]>([
     'policy protect only-images --workload deploy/web',
     ['protect cluster --mode protect', 'policy monitor only-images --workload deploy/web', RECORD],
   ],
-])('"%s" prints the command that ends the recording of %j', async (line, preparation) => {
+])('"%s" mentions the recording of %j, and suggests no end of it', async (line, preparation) => {
   const cluster = await startCluster();
   await cluster.apply({
     apiVersion: API_VERSION,
@@ -103,38 +103,14 @@ it.each<[string, readonly string[]]>([
     spec: { mode: 'monitor', rulesByContainer: { app: { executables: { allowed: ['/app/server'] } } } },
   });
   await cluster.untilQuiet();
-  const web = await cluster.deploy('web', { policy: 'web' });
+  await cluster.deploy('web', { policy: 'web' });
   for (const each of preparation) {
     await cluster.run(each);
     await cluster.untilQuiet();
   }
   const output = await cluster.run(line);
   expect(output).toContain(STILL_RECORDED);
-  const commands = recordingCommandsIn(output);
-  expect(commands).toHaveLength(1);
-  const violate = (word: string) => web.exec('/tmp/tool', { fileState: 'Created', command: ['tool', word] });
-  await cluster.untilQuiet();
-  violate('before');
-  await cluster.run(`${commands.join()} --wait`);
-  violate('afterwards');
-  const stored = await print(cluster, 'violations -o json');
-  expect([stored.includes('"before"'), stored.includes('"afterwards"')]).toEqual([true, false]);
-});
-
-it('the reminder beside a denial says that its command leaves the other workloads recorded', async () => {
-  const cluster = await startCluster();
-  const [web, blog] = [await cluster.deploy('web'), await cluster.deploy('blog')];
-  await cluster.run('protect cluster --restrict --mode protect --yes');
-  await cluster.run(`${RECORD} --wait`);
-  web.exec(SHELL, shell('date'));
-  const output = await print(cluster, 'violations');
-  expect(output).toContain('stop recording arguments in this container');
-  await cluster.run(`${recordingCommandsIn(output).join()} --wait`);
-  web.exec(SHELL, shell('secret'));
-  blog.exec(SHELL, shell('uptime'));
-  expect((await print(cluster, 'violations -o wide')).match(/sh -c (secret|uptime)/g)).toEqual([
-    'sh -c uptime',
-  ]);
+  expect(recordingCommandsIn(output)).toEqual([]);
 });
 
 it('a switch to protect mode names no recording that has ended', async () => {

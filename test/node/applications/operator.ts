@@ -126,10 +126,7 @@ export function createOperator(
     for (const words of [['violations', name], ...questions]) {
       const { stdout, stderr } = await runner.plugin([...words, '-n', namespace]);
       note(`${stdout}${stderr}`);
-      const advice = (stdout + stderr).replaceAll(
-        /(?:To end the recording|stop recording arguments)[^:]*:(?:\s+kubectl .*)+/g,
-        '',
-      );
+      const advice = stdout + stderr;
       const [line] =
         new RegExp(`kubectl runtime-enforcer policy (allow|set) ${policyOperand(policy)} .*`).exec(advice) ??
         [];

@@ -30,6 +30,7 @@ import { recordsOf } from '../../evidence/links.ts';
 import { rulesSinceOf } from '../../evidence/observation.ts';
 import { planDraft } from './protection-plan.ts';
 import { toGradualEdit } from './gradual-protection.ts';
+import { RECORDING } from './recording.ts';
 import { awaitPolicy } from '../waits.ts';
 import type { Namespace } from '../../model/namespace.ts';
 import { EVERYTHING, readNamespace } from '../../model/namespace-reader.ts';
@@ -55,17 +56,20 @@ async function readDraft(
     namespaces.map((state) =>
       toNamespaceWrite(connection, state, { ...protection, converts: converted.includes(state) }, answers),
     );
+  const scope = ['namespace', ...names];
   function describeNextSteps(writes: readonly PolicyWrite[]): readonly Prose[] {
     const where = toNamespaceWords(names.length === 1 ? names[0] : undefined);
-    const monitored = names.filter((_, index) => writes[index]?.mode === 'monitor');
-    if (monitored.length > 0) return describeNext('monitor', ['namespace', ...monitored], where);
-    return describeNext('protect', ['namespace', ...names], where);
+    const monitored = writes.filter(({ mode }) => mode === 'monitor');
+    if (monitored.length === 0) return describeNext('protect', scope, where);
+    const monitoredNames = monitored.map(({ handle }) => handle.namespace);
+    return describeNext('monitor', ['namespace', ...monitoredNames], where, monitored);
   }
   const shellTargets =
     protection.additions?.shells &&
     toWrites({ converted: [], exceptions: [] }).flatMap(({ targets }) => targets);
-  const scope = ['namespace', ...names];
-  const changes = [...(shellTargets ? ['--restrict'] : []), ...(protection.converts ? ['--convert'] : [])];
+  const changes = shellTargets ? ['--restrict'] : [];
+  if (protection.records === true) changes.push('--record');
+  if (protection.converts) changes.push('--convert');
   return { scope, changes, namespaces, shellTargets, toWrites, describeNextSteps };
 }
 
@@ -76,9 +80,10 @@ async function readDraft(
 export function toNamespaceWrite(
   connection: Connection,
   state: Namespace,
-  { mode, converts, additions }: Protection,
+  protection: Protection,
   { exceptions, round }: Omit<Answers, 'converted'>,
 ): PolicyWrite {
+  const { mode, converts, additions, records = false } = protection;
   const { namespaceDefault, namespaceWide } = summarizePolicies(state.policies);
   const previous = converts ? namespaceDefault : namespaceWide;
   const name = previous?.metadata.name ?? IMAGE_POLICY;
@@ -90,7 +95,7 @@ export function toNamespaceWrite(
       'set spec.binding.allPods: true in that policy, or delete the policy',
     );
   }
-  if (existing && previous?.unreadable && !converts && isOnlyProtectMode({ mode, additions }))
+  if (existing && previous?.unreadable && !converts && isOnlyProtectMode(protection))
     return toBlindProtection(handle, existing, previous.unreadable.cause, (change) =>
       awaitPolicy(handle, { change }),
     );
@@ -109,6 +114,7 @@ export function toNamespaceWrite(
   const own = exceptions.filter(({ namespace }) => namespace === state.name);
   function withRequest(object: KubeObject): KubeObject {
     let edited = withSpec(withAdditions(object, additions), mode ? { mode } : {});
+    if (records) edited = withAdditions(edited, RECORDING);
     if (round !== undefined) edited = editExceptions(edited, toGradualEdit(round, state.name));
     return own.length > 0 ? editExceptions(edited, adding(own)) : edited;
   }
@@ -138,6 +144,7 @@ export function toNamespaceWrite(
     targets: [{ namespace: state, policy }],
     evidence,
     resumes: previous !== undefined && (isPaused(previous) || hasDenied(previous)) && !isUntried && !converts,
+    pauses: wasDenying && policy.spec.mode === 'monitor' && !isUntried && !converts,
     rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous),
     restartsEvidence: isUntried,
     effects: [allowed, describeShellRule(additions)].filter((each) => each !== undefined),

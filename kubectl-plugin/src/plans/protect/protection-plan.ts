@@ -30,6 +30,7 @@ import {
   reportPolicy,
 } from './protection-writes.ts';
 import { describeCounts } from './readiness-preview.ts';
+import { RECORDING_WARNING } from './recording.ts';
 import { createWithRules, planRefusalForHelm, writeRules } from '../rules/stricter-rules.ts';
 import { suggestShellExceptions } from './shell-exceptions.ts';
 import { readFreshDraft } from './stale-statuses.ts';
@@ -75,12 +76,15 @@ export async function planDraft(
       ? await continueWith([])
       : suggestShellExceptions({ targets: draft.shellTargets, isAccepted }, continueWith);
   const unconverted = protection.converts ? draft.namespaces.flatMap(describeUnconverted) : [];
+  const warnings = toWarnings(
+    protection.records === true ? [...unconverted, RECORDING_WARNING] : unconverted,
+  );
   return {
     ...plan,
     refusal: refusal ?? plan.refusal,
     // Refuse before any question. Only the exceptions of `--allow-learned` are awaited, because they can avert the harm.
     harm: isAccepted ? undefined : findHarm(plain),
-    notes: [...countsOf(plain), ...(draft.notes ?? []), ...toWarnings(unconverted), ...(plan.notes ?? [])],
+    notes: [...countsOf(plain), ...(draft.notes ?? []), ...warnings, ...(plan.notes ?? [])],
   };
 }
 

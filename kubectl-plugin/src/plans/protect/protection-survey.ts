@@ -27,7 +27,7 @@ import {
 } from './gradual-protection.ts';
 import type { Answers, Evidence, PolicyWrite, ProtectionDraft } from './protection-writes.ts';
 import { type PreviewedWorkload, previewReadiness } from './readiness-preview.ts';
-import { warnOfRecordings } from './recording.ts';
+import { describeRecordings } from './recording.ts';
 import { previewRefusals } from './refusal-preview.ts';
 import { describeNextApply } from '../rules/stricter-rules.ts';
 import { previewFirstStarts } from './unseen-starts.ts';
@@ -233,11 +233,7 @@ function withoutReportedDoubts(denials: readonly Denial[], judged: readonly Prev
 
 function previewRecordings({ writes, waiting }: Survey): Note[] {
   const switched = writes.filter(({ evidence }) => evidence !== undefined || waiting !== undefined);
-  const warnings = warnOfRecordings(switched.map(({ change, current }) => anyPolicyOf(change(current))));
-  if (warnings.length === 0 || waiting === undefined || waiting.size === 0) return warnings;
-  return [
-    'The arguments of violations are still being recorded. Keep recording them until no workload is left in monitor mode. Without the arguments, the plugin cannot suggest which shell commands to allow.',
-  ];
+  return describeRecordings(switched.map(({ change, current }) => anyPolicyOf(change(current))));
 }
 
 function offerRound({ writes, judged, waiting }: Survey, scope: readonly string[]): Note[] {

@@ -1,7 +1,7 @@
 // The types and helpers that `protect cluster` and `protect namespace` share.
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
-import { hasNoSettings, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { hasNoSettings, isEnabled, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { plugin } from '../../base/command.ts';
 import { prose, type Prose } from '../../base/prose.ts';
@@ -10,6 +10,7 @@ import type { Note } from '../../base/terminal.ts';
 import { type ObjectHandle, withSpec } from '../../cluster/objects.ts';
 import type { ClusterRequest } from '../../rules/cluster-trial.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
+import { bulkAllowCommand } from '../../views/advice/violation-remedies.ts';
 import { reporting, type Wait, type Write } from '../plan.ts';
 import { describeUnknownDenials } from '../denial-preview.ts';
 import type { PreviewTarget } from './protection-preview.ts';
@@ -21,6 +22,11 @@ const PAST_TENSES = { create: 'created', update: 'updated', convert: 'converted'
 export const NOTHING_DENIED = 'Monitor mode denies nothing yet: it only reports violations.';
 
 export interface Protection extends ClusterRequest {
+  /**
+   * Set by `--record`: turns on the recording of violations' arguments. That setting denies nothing, so unlike
+   * `additions` it starts no trial, and the time for which the workloads have been monitored keeps counting.
+   */
+  readonly records?: boolean;
   /** Set by `--allow-learned`: adds exceptions for the applications that were seen to start a shell, without asking. */
   readonly allowsLearned?: boolean;
   /**
@@ -61,6 +67,8 @@ export interface PolicyWrite {
   readonly evidence: Evidence | undefined;
   /** Whether the policy has enforced the same rules before. The way back after an emergency is never refused. */
   readonly resumes?: boolean;
+  /** Whether the write switches a policy from protect mode to monitor mode, and keeps its rules. */
+  readonly pauses?: boolean;
   /** The time since which the policy has had its present rules, in ms since 1970. It is Infinity for a new policy. */
   readonly rulesSinceMs: number;
   /** Whether the write adds rules that have not been monitored, or deletes the violations of the trial that did so. */
@@ -133,9 +141,9 @@ export function toBlindProtection(
   };
 }
 
-/** Returns whether the request is for protect mode and has no `additions`. The caller must check the other options. */
-export function isOnlyProtectMode({ mode, additions = {} }: ClusterRequest): boolean {
-  return mode === 'protect' && hasNoSettings(additions);
+/** Returns whether the request is for protect mode and adds no setting. The caller must check the other options. */
+export function isOnlyProtectMode({ mode, additions = {}, records = false }: Protection): boolean {
+  return mode === 'protect' && hasNoSettings(additions) && !records;
 }
 
 export function reportPolicy(verb: PolicyWrite['verb'], title: string, mode: PolicyMode): Write {
@@ -146,21 +154,32 @@ export function reportPolicy(verb: PolicyWrite['verb'], title: string, mode: Pol
  * Returns the commands to suggest after `protect` has put a policy into `mode`.
  * @param scope the words after `protect` that select the policy, such as `cluster` or `namespace shop`
  * @param where the option that selects the policy's violations, such as `-A` or `-n shop`
- * @param isGradual whether to suggest `--ready-after`, because the rules are new to the workloads
+ * @param writes the writes of `protect cluster` or `protect namespace`
  */
 export function describeNext(
   mode: PolicyMode,
   scope: readonly string[],
   where: readonly string[],
-  { isGradual = false } = {},
+  writes: readonly PolicyWrite[] = [],
 ): readonly Prose[] {
+  const watch = prose`To watch for violations: ${plugin`violations -w ${where}`}`;
+  if (mode === 'protect')
+    return [watch, prose`To stop denying: ${plugin`unprotect ${scope} --mode monitor`}`];
   const protect = plugin`protect ${scope} --mode protect`;
-  const start = isGradual
-    ? prose`To start denying in the workloads that are ready after a week: ${protect.with('--ready-after', '7d')}`
-    : prose`To start denying what the policy does not allow: ${protect}`;
+  // Rules that were enforced before can be enforced again at once. Other rules are enforced workload by workload.
+  const start = writes.every(({ resumes, pauses }) => resumes === true || pauses === true)
+    ? prose`To start denying what the policy does not allow: ${protect}`
+    : prose`To start denying in the workloads that are ready after a week: ${protect.with('--ready-after', '7d')}`;
+  return [watch, ...writes.flatMap(describeAllowing), start];
+}
+
+/** Suggests the command that allows the recorded shell commands, if the written policy records any. */
+function describeAllowing({ targets: [target] }: PolicyWrite): Prose[] {
+  const rules = target?.policy.spec.defaultRules?.executables;
+  if (target === undefined || !isEnabled(rules, 'shells') || !isEnabled(rules, 'violationArguments'))
+    return [];
   return [
-    prose`To watch for violations: ${plugin`violations -w ${where}`}`,
-    mode === 'monitor' ? start : prose`To stop denying: ${plugin`unprotect ${scope} --mode monitor`}`,
+    prose`To review the recorded shell commands and allow them: ${bulkAllowCommand(target.policy, 'all')}`,
   ];
 }
 

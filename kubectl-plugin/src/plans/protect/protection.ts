@@ -77,6 +77,7 @@ import { rulesSinceOf } from '../../evidence/observation.ts';
 import { findLeftoverExceptions } from '../../model/deleted-namespaces.ts';
 import { planDraft } from './protection-plan.ts';
 import { toGradualEdit, toGradualRefusal } from './gradual-protection.ts';
+import { RECORDING } from './recording.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import type { Namespace } from '../../model/namespace.ts';
@@ -156,6 +157,7 @@ async function readDraft(
   function withRequest(object: KubeObject, { exceptions, round }: Omit<Answers, 'converted'>): KubeObject {
     let edited = edit.apply(object);
     if (addsInitFiles) edited = withEnforcedRules(edited, INIT_FILES);
+    if (protection.records === true) edited = withEnforcedRules(edited, RECORDING);
     if (protection.mode !== undefined) edited = withSpec(edited, { mode: protection.mode });
     if (namespaceSelector !== undefined) edited = withSpec(edited, { namespaceSelector });
     if (round !== undefined) edited = editClusterExceptions(edited, 'enforced', toGradualEdit(round));
@@ -210,6 +212,7 @@ async function readDraft(
       targets: toTargets(clusterPolicyOf(changed), namespaces),
       evidence: policy.spec.mode === 'protect' ? evidence : undefined,
       resumes,
+      pauses: previous?.spec.mode === 'protect' && policy.spec.mode === 'monitor' && !isStricter,
       rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf({ metadata: previous.metadata }),
       restartsEvidence: edit.restartsEvidence || losesEvidence,
       effects,
@@ -228,10 +231,10 @@ async function readDraft(
   }
   const shellTargets = edit.deniesShells ? toShellTargets(policy, namespaces, edit.part) : undefined;
   const { mode, trial } = policy.spec;
-  const describeNextSteps = () =>
+  const describeNextSteps: ProtectionDraft['describeNextSteps'] = (writes) =>
     edit.part === 'trial' && mode === 'protect'
       ? describeTrialSteps(scope)
-      : describeNext(mode, scope, ['-A'], { isGradual: previous === undefined || isStricter });
+      : describeNext(mode, scope, ['-A'], writes.slice(0, 1));
   const effects = [allowed, edit.effect].filter((each) => each !== undefined);
   if (protection.mode === 'protect' && trial !== undefined)
     effects.push('The trial continues, so its rules still only report violations.');
@@ -270,10 +273,11 @@ async function readDraft(
   return { scope, changes, notes, namespaces, shellTargets, findHarm, toWrites, describeNextSteps };
 }
 
-/** Returns the options with which the user has asked for stricter rules or for another selector. */
-function toWords({ additions = {} }: ClusterRequest, selector: NamespaceSelector | undefined): string[] {
+/** Returns the options with which the user has asked for stricter rules, for recording or for another selector. */
+function toWords({ additions = {}, records }: Protection, selector: NamespaceSelector | undefined): string[] {
   const words = (additions.denied ?? []).flatMap((path) => ['--deny', path]);
   if (additions.shells === 'Deny') words.push('--restrict');
+  if (records === true) words.push('--record');
   if (selector !== undefined) words.push('-l', formatSelector(selector));
   return words;
 }

@@ -2,10 +2,9 @@
 // start recording its arguments. Users may paste them all, so no command here allows a suspected attack, or lets an
 // application run any shell command. A command can still be broad, for example by allowing the files of the host.
 import type { Message } from '../../base/line.ts';
-import { plugin } from '../../base/command.ts';
 import type { Advice, AdvisedExec } from '../../advice/adviser.ts';
 import type { BulkException, LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
-import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { hasBulkAllow } from '../../evidence/narrow-scope.ts';
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
@@ -13,7 +12,7 @@ import { joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnToken } from '../../views/exceptions/left-commands.ts';
 import { listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
-import { settingsCommand } from '../../views/advice/violation-remedies.ts';
+import { bulkAllowCommand, policyOperand, settingsCommand } from '../../views/advice/violation-remedies.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { findAllowCommand, SHOWN_FILES } from './workload-tasks.ts';
 import type { Namespace } from '../../model/namespace.ts';
@@ -83,9 +82,9 @@ export class ReadinessAdvice {
     const left = own.flatMap(({ grant, step }) => findLeft(grant, step) ?? []);
     if (left.every(({ cause, settings }) => cause === 'token' || settings === undefined)) return [];
     const { name, namespace } = this.#policy.metadata;
-    const manager = managerOf(this.#policy);
-    const operands =
-      manager === undefined ? `${name} -n ${namespace} --dry-run` : `${manager} ns/${namespace}`;
+    const operands = hasBulkAllow(this.#policy)
+      ? `${policyOperand(this.#policy)} ns/${namespace}`
+      : `${name} -n ${namespace} --dry-run`;
     const review = `"policy allow ${operands} --from-violations" lists them with the reason, and prints a command that allows each one.`;
     return [
       {
@@ -124,8 +123,8 @@ export class ReadinessAdvice {
   }
 }
 
-export function adviseOnBulkAllow(manager: string): Message {
-  const commands = [plugin`policy allow ${manager} --from-violations -A`];
+export function adviseOnBulkAllow(policy: WorkloadPolicy): Message {
+  const commands = [bulkAllowCommand(policy, 'all')];
   return { text: 'To review the recorded shell commands and allow them:', commands };
 }
 
@@ -144,8 +143,7 @@ function isWritten({ entries }: BulkException, step: Advice): boolean {
 function adviseOnShell(grant: BulkException, step: Advice): Message[] {
   const { policy, container, settings, scope } = grant;
   if (isWritten(grant, step)) {
-    const manager = managerOf(policy);
-    if (manager !== undefined) return [adviseOnBulkAllow(manager)];
+    if (hasBulkAllow(policy)) return [adviseOnBulkAllow(policy)];
     const commands = [settingsCommand(policy, container, settings, scope)];
     return [{ text: 'To allow these shell commands, if intended:', commands }];
   }

@@ -15,7 +15,7 @@ import type { Note } from '../../base/terminal.ts';
 import { joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { clusterRecordingCommand } from '../../views/advice/violation-remedies.ts';
+import { hasBulkAllow } from '../../evidence/narrow-scope.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { groupsOf } from '../../base/groups.ts';
 import { clusterWords } from './namespace-policy.ts';
@@ -301,15 +301,14 @@ function adviseOnShell(
 ): Message {
   const { target, denied, namespace } = workload;
   const { policy } = target;
-  const manager = managerOf(policy);
-  if (manager === undefined || (hasActiveCommand(workload) && !hasBulkGrant))
+  if (!hasBulkAllow(policy) || (hasActiveCommand(workload) && !hasBulkGrant))
     return {
       text: 'To see how to allow the shell commands of these workloads:',
       commands: [plugin`violations -n ${namespace}`],
     };
   if (hasActiveCommand(workload))
     return {
-      ...adviseOnBulkAllow(manager),
+      ...adviseOnBulkAllow(policy),
       text: 'To review the recorded shell commands and allow them, run this command. It also lists the shell commands that it does not allow:',
     };
   if (denied.some(({ exec }) => exec.arguments !== undefined))
@@ -319,7 +318,7 @@ function adviseOnShell(
       text: 'These shells started before the policy began to record arguments, so their shell commands are not known. You can allow a shell command after it has run again.',
     };
   const text = `To record the arguments of all violations (${RECORDING_COST}):`;
-  return { text, commands: [clusterRecordingCommand(manager, 'Record')] };
+  return { text, commands: [plugin`protect ${scopeOf(policy)} --record`] };
 }
 
 function scopeOf(policy: WorkloadPolicy): string[] {

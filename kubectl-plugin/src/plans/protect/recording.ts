@@ -1,6 +1,5 @@
-// Turns the recording of violations' arguments on or off for a whole cluster policy. It also builds the warning that
-// arguments are still being recorded when a policy switches to protect mode, or after the user has set `Omit`.
-import { withCommand } from '../../base/prose.ts';
+// Turns the recording of violations' arguments on or off for a whole cluster policy. It also builds the messages that
+// say that arguments are recorded: when recording begins, at a switch to protect mode, and after the user has set `Omit`.
 import { RECORDING_COST } from '../../advice/adviser.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyCopy, toTrialPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -28,11 +27,13 @@ import {
   objectAt,
   withSpec,
 } from '../../cluster/objects.ts';
-import { namespacedExceptions } from '../../rules/policy-exceptions.ts';
-import { clusterRecordingCommand, remedyCommand } from '../../views/advice/violation-remedies.ts';
+import { remedyCommand } from '../../views/advice/violation-remedies.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { type ChangedPolicy, mayOverlap } from '../rules/exception-notes.ts';
 import { awaitClusterPolicy } from '../waits.ts';
+
+export const RECORDING = { violationArguments: 'Record' } as const;
+export const RECORDING_WARNING = `the policy will record the arguments of all violations, until you turn that off. Note that ${RECORDING_COST}`;
 
 /**
  * Returns a plan to set `violationArguments` in the rules of a cluster policy. The change has no end time, because only
@@ -52,10 +53,8 @@ export async function planClusterRecording(
   };
   const write = async () => await target.update(change);
   const report = reporting('Successfully set', 'set', `violationArguments: ${value} in ${target.title}`);
-  const warning = `the policy will record the arguments of all violations in all of its namespaces. Note that ${RECORDING_COST}. The recording does not end by itself. After a week, end the recording with:`;
   return {
-    notes:
-      value === 'Record' ? [{ warning: withCommand(warning, clusterRecordingCommand(name, 'Omit')) }] : [],
+    notes: value === 'Record' ? [{ warning: RECORDING_WARNING }] : [],
     closingNotes:
       value === 'Omit' ? warnAfterClusterOmit(clusterPolicyOf(change(current) ?? current), [{}]) : [],
     steps: [{ write, ...report }, awaitClusterPolicy(target, change)],
@@ -63,12 +62,18 @@ export async function planClusterRecording(
 }
 
 /**
- * Warns of each rule or exception that still records the arguments of violations, with the command that stops it. The
- * warning is shown before a switch to protect mode.
+ * Returns the note for a switch to protect mode, if one of the policies records the arguments of violations. The note
+ * has no command to paste, because whether to stop recording is the user's choice, and not a next step.
  */
-export function warnOfRecordings(policies: readonly (WorkloadPolicy | ClusterWorkloadPolicy)[]): Warning[] {
-  const ends = policies.flatMap((each) => (isNamespaced(each) ? listEnds(each) : listEndsInCluster(each)));
-  return toWarning(ends);
+export function describeRecordings(policies: readonly (WorkloadPolicy | ClusterWorkloadPolicy)[]): string[] {
+  const parts = policies.flatMap((each) => [
+    ...(isNamespaced(each) ? writtenRules(each.spec).values() : [each.spec]),
+    ...(each.spec.exceptions ?? []),
+  ]);
+  if (!parts.some(isRecording)) return [];
+  return [
+    `The arguments of violations are still being recorded, so a denied shell shows its command. Note that ${RECORDING_COST}. To decide whether to keep recording, see the manual: docs/reference/shell-commands.md#recording-arguments`,
+  ];
 }
 
 /**
@@ -140,29 +145,11 @@ function toWarning(ends: readonly Message[]): Warning[] {
   return ends.length === 0 ? [] : [{ warning, details: ends.map(indentLine) }];
 }
 
-function listEndsInCluster(policy: ClusterWorkloadPolicy): Message[] {
-  const { name } = policy.metadata;
-  const ends = policy.spec.exceptions
-    .filter(isRecording)
-    .map((exception) => toWithdrawal(toNamedCopy(policy, exception), exception));
-  const text = 'To end the recording in the whole cluster:';
-  if (isRecording(policy.spec)) ends.unshift({ text, commands: [clusterRecordingCommand(name, 'Omit')] });
-  return ends;
-}
-
 /** Returns the copy of a cluster policy to which an exception applies, under the name for printed commands. */
 function toNamedCopy(policy: ClusterWorkloadPolicy, exception: PolicyException): WorkloadPolicy {
   const { metadata, spec } = toPolicyCopy(policy, exception.namespace ?? '');
   // Prefix the name with `cwp/`, because the namespace may have a policy of the same name.
   return { metadata: { ...metadata, name: `cwp/${policy.metadata.name}` }, spec };
-}
-
-function listEnds(policy: WorkloadPolicy): Message[] {
-  const ends = [...writtenRules(policy.spec)]
-    .filter(([, rules]) => isRecording(rules))
-    .map(([container]) => toContainerEnd(policy, container));
-  const exceptions = namespacedExceptions(policy).filter(isRecording);
-  return [...ends, ...exceptions.map((each) => toWithdrawal(policy, each))];
 }
 
 function toContainerEnd(policy: WorkloadPolicy, container: string): Message {

@@ -36,7 +36,7 @@ import { forecastSwitch } from '../../forecast/forecast.ts';
 import type { Namespace } from '../../model/namespace.ts';
 import { warnOfDenials } from '../../views/advice/denial-warning.ts';
 import { warnOfGaps } from '../denial-preview.ts';
-import { warnOfRecordings } from './recording.ts';
+import { describeRecordings } from './recording.ts';
 import { writeRules } from '../rules/stricter-rules.ts';
 import { awaitPods } from '../rollout-wait.ts';
 import { ALL_PODS_STOP } from '../../model/rollout-progress.ts';
@@ -175,7 +175,7 @@ export function planWorkloads(
   const notes = [
     ...toWarnings(describeRisks(planned)),
     ...planned.flatMap((entry) => warnOfStall(entry) ?? []),
-    ...warnOfRecordings([...new Set(switched)]),
+    ...describeRecordings([...new Set(switched)]),
     ...warnOfGaps(switched),
     ...warnOfDenials(denials),
   ];

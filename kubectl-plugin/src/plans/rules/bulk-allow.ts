@@ -1,5 +1,5 @@
-// The plan of `policy allow NAME --from-violations -A`, which allows each workload of a cluster policy the shell
-// commands that monitor mode has recorded for it.
+// The plan of `policy allow NAME --from-violations` with `-A` or `ns/NAME`. It allows each workload the shell commands
+// that monitor mode has recorded for it, under a cluster policy or under the policy of a namespace.
 import { isDeepStrictEqual } from 'node:util';
 import { plugin, toNamespaceWords } from '../../base/command.ts';
 import { prose } from '../../base/prose.ts';
@@ -17,6 +17,8 @@ import {
   WIDE_PLACEHOLDER,
 } from '@runtime-enforcer/api/shell/placeholders';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -26,9 +28,19 @@ import { escapeLine, indentLine, type Line } from '../../base/line.ts';
 import { type Note, printLine } from '../../base/terminal.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import type { Connection } from '../../cluster/connection.ts';
-import { type Change, CLUSTER_POLICIES, clusterPolicyOf, objectAt } from '../../cluster/objects.ts';
+import {
+  type Change,
+  CLUSTER_POLICIES,
+  clusterPolicyOf,
+  objectAt,
+  type ObjectHandle,
+  POLICIES,
+} from '../../cluster/objects.ts';
+import { isClusterPolicyOperand, policyName } from '../../cluster/resource-names.ts';
+import { hasBulkAllow } from '../../evidence/narrow-scope.ts';
+import type { Namespace } from '../../model/namespace.ts';
 import { counted, shortList } from '../../output/named.ts';
-import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
+import { adding, toExceptionChange } from '../../rules/policy-exceptions.ts';
 import { BULK_REASON, listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
@@ -39,7 +51,7 @@ import { settingsCommand } from '../../views/advice/violation-remedies.ts';
 import { mayBeAttack, nameWorkload } from '../../views/advice/violation-summary.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { toIdCommand } from './policy-entries.ts';
-import { awaitClusterPolicy } from '../waits.ts';
+import { awaitClusterPolicy, awaitPolicy } from '../waits.ts';
 import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
 import { adviseNow } from '../../advice/present-advice.ts';
 
@@ -49,61 +61,66 @@ const READ_THEM =
   "an attacker's shell command can look like one of the application's own, so read each entry above. The entries that were seen least often come first";
 
 interface GrantRequest {
-  /** The name of the cluster policy. */
-  readonly name: string;
+  /** The policy as the user named it, such as `only-images` or `cwp/only-images`. */
+  readonly operand: string;
   /** The namespace whose violations are used, or undefined for all namespaces. */
   readonly namespace: string | undefined;
   readonly reason: string | undefined;
 }
 
+/** The policy that gets the exceptions. */
+interface Holder {
+  readonly target: ObjectHandle;
+  readonly stored: KubeObject;
+  /** The parsed policy, if it is a cluster policy. */
+  readonly source: ClusterWorkloadPolicy | undefined;
+  /** The policies that store its violations: the copies of a cluster policy, or else the policy itself. */
+  readonly reporters: readonly WorkloadPolicy[];
+}
+
 /**
- * Returns a plan to add exceptions to a cluster policy that allow each workload the shell commands recorded for it.
+ * Returns a plan to add exceptions to a policy that allow each workload the shell commands recorded for it.
  * Some shell commands are left out, for example those that look like an attack or seem to contain a token.
- * @throws PluginError if the cluster policy is missing or cannot be read, or if the exceptions exceed its limits
+ * @throws PluginError if the policy is missing or cannot be read, or if the exceptions exceed its limits
  */
 export async function planBulkAllow(
   connection: Connection,
-  { name, namespace, reason = BULK_REASON }: GrantRequest,
+  { operand, namespace, reason = BULK_REASON }: GrantRequest,
 ): Promise<Plan> {
-  const target = objectAt(connection, CLUSTER_POLICIES, name);
-  const [stored, { all: namespaces, forbidden, unreadable }] = await Promise.all([
-    target.get(),
-    readNamespaces(connection.reader, namespace, {
-      ...PODS_AND_OBJECTS,
-      policies: 'required',
-      proposals: 'optional',
-      agents: 'installed',
-    }),
-  ]);
+  const listing = await readNamespaces(connection.reader, namespace, {
+    ...PODS_AND_OBJECTS,
+    policies: 'required',
+    proposals: 'optional',
+    agents: 'installed',
+  });
+  const { all: namespaces, forbidden, unreadable } = listing;
   const notes: Note[] = unreadable.map((error) => reportError(error).text);
-  const source = clusterPolicyOf(stored);
-  const hasTrial = source.spec.trial !== undefined;
-  const isCopy = (policy: WorkloadPolicy): boolean =>
-    managerOf(policy) === name && (hasTrial || !isTrial(policy));
-  const copies = namespaces.flatMap(({ policies }) => policies.filter(isCopy));
-  if (namespace !== undefined && copies.length === 0)
-    throw new PluginError(
-      `${target.title} does not apply in namespace ${quote(namespace)}`,
-      plugin`policy list -A`,
-    );
+  const { target, stored, source, reporters } =
+    namespace === undefined
+      ? await readClusterHolder(connection, operand, namespaces)
+      : await readHolderIn(connection, operand, listing.of(namespace));
+  const isReporter = (policy: WorkloadPolicy): boolean => reporters.includes(policy);
   const listAll = (room: Room): BulkException[] =>
     namespaces.flatMap((facts) =>
-      facts.policies.filter(isCopy).flatMap((policy) => listBulkExceptions(facts, policy, room)),
+      facts.policies.filter(isReporter).flatMap((policy) => listBulkExceptions(facts, policy, room)),
     );
   let all = listAll({});
   // A placeholder does not match a value that begins with a sign such as `-`, but a credential can begin that way. So a
   // shell command with a credential is normally listed in further variants that cover such values. Omit those variants
-  // if the cluster policy would get too close to its size limits, which all namespaces share.
-  if (!hasRoomForSignedEntries(source.spec, source.spec.trial ?? {}, { exceptions: all.map(toException) }))
+  // if a cluster policy would get too close to its size limits, which all namespaces share.
+  if (
+    source &&
+    !hasRoomForSignedEntries(source.spec, source.spec.trial ?? {}, { exceptions: all.map(toException) })
+  )
     all = listAll({ omitsSignedEntries: true });
   const grants = all.filter(({ entries }) => entries.length > 0);
-  notes.push(...toWarnings(describeDisplaced(copies)));
+  notes.push(...toWarnings(describeDisplaced(reporters)));
   const writtenFiles = namespaces.flatMap(({ policies }) =>
-    policies.filter(isCopy).flatMap((policy) => listWrittenFiles(policy, policies)),
+    policies.filter(isReporter).flatMap((policy) => listWrittenFiles(policy, policies)),
   );
   const closingNotes = [
     ...warnOfWrittenFiles(writtenFiles, namespace),
-    ...describeLeft(all, copies, { namespace, reason }),
+    ...describeLeft(all, reporters, { namespace, reason }),
   ];
   if (forbidden.length > 0)
     notes.push({ warning: `you may not list ${forbidden.join(', ')}, so ${UNLISTED_COST}` });
@@ -116,7 +133,8 @@ export async function planBulkAllow(
   const served = grants.flatMap(({ steps, entries }) =>
     steps.filter(({ entry }) => entry !== undefined && entries.includes(entry)),
   );
-  notes.push(...adviseOnAllNamespaces(served, source), ...toWarnings(describeApplyLimit(changed)));
+  if (source !== undefined) notes.push(...adviseOnAllNamespaces(served, source));
+  notes.push(...toWarnings(describeApplyLimit(changed)));
   const entryCount = grants.reduce((sum, { entries }) => sum + entries.length, 0);
   const what = `${counted(entryCount, 'shell command')} in ${target.title}, by ${counted(grants.length, 'exception')}`;
   const write = async () =>
@@ -129,27 +147,64 @@ export async function planBulkAllow(
     question: [`Allow ${what}?`],
     steps: [
       { write, ...reporting('Successfully allowed', 'allow', what) },
-      awaitClusterPolicy(target, change),
+      source === undefined ? awaitPolicy(target, { change }) : awaitClusterPolicy(target, change),
     ],
     next: adviseOnLeftAlerts(grants),
     closingNotes,
   };
 }
 
+async function readClusterHolder(
+  connection: Connection,
+  operand: string,
+  namespaces: readonly Namespace[],
+): Promise<Holder> {
+  const target = objectAt(connection, CLUSTER_POLICIES, policyName(operand));
+  const stored = await target.get();
+  const source = clusterPolicyOf(stored);
+  const reporters = namespaces
+    .flatMap(({ policies }) => policies)
+    .filter((each) => managerOf(each) === target.name && (source.spec.trial !== undefined || !isTrial(each)));
+  return { target, stored, source, reporters };
+}
+
 /**
- * Returns the edit that adds the exceptions to the cluster policy. It always adds the same exceptions, so a retry after
+ * Finds the policy that `operand` means in one namespace. As in other commands, the namespace's own policy comes before
+ * a cluster policy of the same name, unless the operand has the form `cwp/NAME`.
+ */
+async function readHolderIn(connection: Connection, operand: string, namespace: Namespace): Promise<Holder> {
+  const name = policyName(operand);
+  const own = isClusterPolicyOperand(operand)
+    ? undefined
+    : namespace.policies.find((each) => each.metadata.name === name && managerOf(each) === undefined);
+  const target = objectAt({ ...connection, namespace: namespace.name }, POLICIES, name);
+  if (own !== undefined && hasBulkAllow(own))
+    return { target, stored: await target.get(), source: undefined, reporters: [own] };
+  if (own !== undefined && !namespace.policies.some((each) => managerOf(each) === name))
+    throw new PluginError(
+      `ns/${namespace.name} needs a policy that applies to all pods and denies shells, and ${target.title} is not such a policy`,
+      prose`to allow what the violations of that policy report: ${plugin`policy allow ${name} --from-violations -n ${namespace.name} --dry-run`}`,
+    );
+  const holder = await readClusterHolder(connection, operand, [namespace]);
+  if (holder.reporters.length > 0) return holder;
+  throw new PluginError(
+    `${holder.target.title} does not apply in namespace ${quote(namespace.name)}`,
+    plugin`policy list -A`,
+  );
+}
+
+/**
+ * Returns the edit that adds the exceptions to the policy. It always adds the same exceptions, so a retry after
  * a conflict allows nothing that the user has not seen.
  */
 function toChange(grants: readonly BulkException[], reason: string): Change {
   const byPart = Map.groupBy(grants, (grant) => (isTrial(grant.policy) ? 'trial' : 'enforced'));
   return (object) => {
     let edited = object;
-    for (const [part, own] of byPart)
-      edited = editClusterExceptions(
-        edited,
-        part,
-        adding(own.map((grant) => ({ ...toException(grant), reason }))),
-      );
+    for (const [part, own] of byPart) {
+      const added = own.map((grant) => ({ ...toException(grant), reason }));
+      edited = toExceptionChange(adding(added), part)(edited) ?? edited;
+    }
     return edited === object ? undefined : edited;
   };
 }
@@ -244,11 +299,12 @@ function warnOfWrittenFiles(
 /** Returns the closing notes, which name the violations and shell commands that the command has not allowed. */
 function describeLeft(
   grants: readonly BulkException[],
-  copies: readonly WorkloadPolicy[],
+  reporters: readonly WorkloadPolicy[],
   { namespace, reason }: { readonly namespace: string | undefined; readonly reason: string },
 ): Note[] {
   const steps = grants.flatMap((grant) => grant.steps);
-  const others = copies.reduce((sum, { status }) => sum + (status?.violations.length ?? 0), 0) - steps.length;
+  const others =
+    reporters.reduce((sum, { status }) => sum + (status?.violations.length ?? 0), 0) - steps.length;
   const notes: Note[] = [];
   if (others > 0)
     notes.push(

@@ -26,7 +26,7 @@ import { type Plan, reporting, saying, type Write } from '../plan.ts';
 import { describeUnknownDenials, warnOfChanges } from '../denial-preview.ts';
 import { clusterWords } from '../protect/namespace-policy.ts';
 import { withMarkForPause } from '../protect/privileged-refusal.ts';
-import { warnOfRecordings } from '../protect/recording.ts';
+import { describeRecordings } from '../protect/recording.ts';
 import { previewRefusalsOf } from '../protect/refusal-preview.ts';
 import { findEntrypointHarm } from './entrypoint-refusal.ts';
 import { findRemainingMonitor } from './remaining-monitor.ts';
@@ -63,7 +63,7 @@ export async function planMode(
   if (next === undefined) return { notes, steps: [saying(`${title} is already in "${mode}" mode.`), wait] };
   if (mode === 'protect')
     notes.push(
-      ...warnOfRecordings([policyOrOutlineOf(next)]),
+      ...describeRecordings([policyOrOutlineOf(next)]),
       ...(await previewProtection(connection, policyOrOutlineOf(current), policyOrOutlineOf(next))),
     );
   const harm =
@@ -120,7 +120,7 @@ export async function planScopeMode(
     return { steps: [{ write, ...reporting('Added', 'add', subject) }, effect, wait] };
   }
   const notes = [
-    ...warnOfRecordings([anyPolicyOf(edited)]),
+    ...describeRecordings([anyPolicyOf(edited)]),
     ...(await previewProtection(connection, policy, after.policy)),
   ];
   const harm = await findHarm(connection, policy, after.policy);

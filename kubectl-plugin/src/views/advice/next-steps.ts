@@ -132,7 +132,7 @@ export function adviseOnRecording(steps: readonly Advice[], place: Outlet): Mess
   return groupsOf(recordings, ({ command }) => toKey(command)).map((some) => ({
     text:
       some[0].option.extent === 'cluster'
-        ? `To record the arguments of all violations in the whole cluster (${RECORDING_COST}), run this command, and turn the recording off after a week:`
+        ? `To record the arguments of all violations in the whole cluster (${RECORDING_COST}):`
         : prose`To record the arguments of ${listPaths(some)} (${RECORDING_COST}):`,
     commands: [some[0].command],
   }));

@@ -4,14 +4,13 @@ import type { Message } from '../../base/line.ts';
 import { type Command, plugin } from '../../base/command.ts';
 import { type Advice, RECORDING_COST } from '../../advice/adviser.ts';
 import { findLeftStarts, type AllowedScope } from '../../advice/unprepared-release.ts';
-import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import type { Workload } from '../../model/workload.ts';
 import { restartOf } from '../../model/restart.ts';
-import { settingsCommand, policyOperand } from './violation-remedies.ts';
+import { bulkAllowCommand, settingsCommand, policyOperand } from './violation-remedies.ts';
 import type { DeniedRelease } from '../../model/release-history.ts';
 
 /**
@@ -75,7 +74,7 @@ export function adviseOnRelease({ policy, workload: released }: DeniedRelease): 
       // The command below deliberately has no `--wait`. If the policy is kept in git, a sync may remove the new
       // exception before the user has committed it (step 4), and `--wait` would then fail.
       text: '3. Review the recorded shell commands, and allow them:',
-      commands: [plugin`policy allow ${managerOf(policy) ?? ''} ns/${namespace} --from-violations`],
+      commands: [bulkAllowCommand(policy, 'namespace')],
     },
     {
       text: '4. If the policy is kept in git, commit the new exception and wait for the sync. Then return to protect mode:',

@@ -3,16 +3,15 @@
 import { LAST_RESORT_PAGE } from '../../advice/adviser.ts';
 import { listPrinted, type OptionKind, type Outlet } from '../../advice/outlets.ts';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import { joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 import { groupsOf } from '../../base/groups.ts';
 import { indentLine, type Line, type Message, type Verbatim } from '../../base/line.ts';
 import { joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
-import { settingsCommand, remedyCommand } from './violation-remedies.ts';
+import { settingsCommand } from './violation-remedies.ts';
 import type { ShellSuggestion, SuggestedEntry } from '../../advice/present-advice.ts';
 
 const STATUS_IS_FULL =
@@ -194,21 +193,4 @@ function adviseOnKind(
     reason,
   );
   return [{ text: text.replace('COST', () => cost), commands: [command] }];
-}
-
-/**
- * Suggests turning off the recording of arguments, if the recording has no end time and the policy already denies a
- * shell.
- */
-export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellSuggestion): Message[] {
-  const denied = steps.find(({ entry }) => entry?.starts.some(({ action }) => action === 'protect'));
-  const lasting = denied && rulesForRecord(policy.spec, denied.exec, Number.MAX_SAFE_INTEGER);
-  if (!isEnabled(lasting?.executables, 'violationArguments')) return [];
-  const command = remedyCommand(policy, container, { violationArguments: 'Omit' }, scope);
-  return [
-    {
-      text: 'Once the workload has run each of its tasks, stop recording arguments in this container:',
-      commands: [command],
-    },
-  ];
 }

@@ -105,11 +105,23 @@ export function remedyCommand(
 }
 
 /**
- * Returns the command that starts or ends the recording of arguments in the rules of a cluster policy. An exception
- * that sets `violationArguments` stays as it is.
+ * Returns the command that starts the recording of arguments in the rules of a cluster policy. An exception that sets
+ * `violationArguments` stays as it is.
  */
-export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'): Command {
-  return plugin`policy set ${name} ${OTHER_CONTAINERS} violationArguments=${value} -A`;
+export function clusterRecordingCommand(name: string): Command {
+  return plugin`policy set ${name} ${OTHER_CONTAINERS} violationArguments=Record -A`;
+}
+
+/**
+ * Returns the command that reviews the recorded shell commands of a policy, and allows each workload its own. The
+ * policy must satisfy `hasBulkAllow`.
+ * @param reach for the copy of a cluster policy, whether the command covers `all` namespaces or only that of the copy
+ */
+export function bulkAllowCommand(policy: WorkloadPolicy, reach: 'all' | 'namespace'): Command {
+  const { name, namespace } = policy.metadata;
+  const manager = managerOf(policy);
+  if (manager !== undefined && reach === 'all') return plugin`policy allow ${manager} --from-violations -A`;
+  return plugin`policy allow ${manager === undefined ? name : `cwp/${manager}`} ns/${namespace} --from-violations`;
 }
 
 /**
@@ -122,7 +134,7 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
   const { policy, policies, exec, scope } = advice;
   const { settings, flag, extent } = option;
   const written = (added: Settings) => settingsCommand(policy, exec.containerName, added, scope);
-  if (extent === 'cluster') return clusterRecordingCommand(managerOf(policy) ?? '', 'Record');
+  if (extent === 'cluster') return clusterRecordingCommand(managerOf(policy) ?? '');
   if (extent !== undefined)
     return remedyCommand(policy, exec.containerName, settings, scope).with(
       '--reason',

@@ -2,9 +2,12 @@
 // the workloads instead of advising on each violation, but it names every workload with a listed violation that looks
 // like an injection or concerns a file that the container may have written.
 import type { Message } from '../../base/line.ts';
-import { type Command, plugin } from '../../base/command.ts';
+import { groupsOf } from '../../base/groups.ts';
+import { toKey } from '../../base/prose.ts';
+import { hasBulkAllow } from '../../evidence/narrow-scope.ts';
+import { bulkAllowCommand } from './violation-remedies.ts';
 import type { Advice } from '../../advice/adviser.ts';
-import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { counted } from '../../output/named.ts';
@@ -64,21 +67,20 @@ export function describeOtherWorkloads(findings: readonly Finding[]): Message[] 
 }
 
 /**
- * Suggests `policy allow --from-violations` for the shell commands recorded under a cluster policy. Other policies get
- * no such advice, because for them the same option may allow the whole shell.
+ * Suggests `policy allow --from-violations` for the recorded shell commands, in the form that allows nothing else. A
+ * workload's own policy gets no such advice, because for it the same option may allow the whole shell.
  */
 export function adviseOnRecordedShells(findings: readonly Finding[]): Message[] {
   const recorded = withoutWorkloadsOf(findings, findings.filter(mayBeAttack)).filter(
     (each) => isApplicationShell(each) && each.exec.action === 'monitor' && each.exec.arguments !== undefined,
   );
-  const commands: Command[] = [];
-  const ofPolicies = recorded.filter(({ policy }) => !isTrial(policy));
-  for (const [manager, own] of Map.groupBy(ofPolicies, ({ policy }) => managerOf(policy))) {
-    if (manager === undefined) continue;
-    const [namespace, ...further] = new Set(own.map(({ policy }) => policy.metadata.namespace));
-    const words = further.length > 0 ? ['--from-violations', '-A'] : [`ns/${namespace}`, '--from-violations'];
-    commands.push(plugin`policy allow ${manager} ${words}`);
-  }
+  const policies = recorded
+    .map(({ policy }) => policy)
+    .filter((each) => hasBulkAllow(each) && !isTrial(each));
+  const commands = groupsOf(policies, (each) => toKey(bulkAllowCommand(each, 'all'))).map((own) => {
+    const namespaces = new Set(own.map(({ metadata }) => metadata.namespace));
+    return bulkAllowCommand(own[0], namespaces.size > 1 ? 'all' : 'namespace');
+  });
   const text = 'To review the shell commands that monitor mode has recorded, and then allow them:';
   return commands.length === 0 ? [] : [{ text, commands }];
 }

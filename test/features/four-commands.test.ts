@@ -1,0 +1,141 @@
+// The way to production: monitor and record, allow the shell commands, protect what is ready, and export. The same
+// tests run for the policy of a namespace and for the cluster policy.
+import { describe, expect, it } from 'vitest';
+import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import { findCommands, listWaiting, MINER, pass, shell } from './rounds/scene.ts';
+
+const GREETINGS = ['Cairo', 'Lima', 'Oslo', 'Tokyo'].map((name) => shell(`echo Hello ${name}`));
+const ALLOW_IN_SHOP = 'policy allow only-images ns/shop --from-violations';
+
+/** Returns the commands that end a line of the output, as the next steps of `protect` do. */
+function listNextSteps(output: string): string[] {
+  return Array.from(output.matchAll(/^To .*: kubectl runtime-enforcer (.*)/gm), ([, line = '']) => line);
+}
+
+async function print(cluster: MemoryCluster, line: string): Promise<string> {
+  await cluster.untilQuiet();
+  const { stdout, stderr } = await cluster.tryRun(line);
+  return stdout + stderr;
+}
+
+describe.each([
+  { scope: 'namespace shop', where: '-n shop', allow: ALLOW_IN_SHOP },
+  { scope: 'cluster', where: '-A', allow: 'policy allow only-images --from-violations -A' },
+])('protect $scope', ({ scope, where, allow }) => {
+  const gradual = `protect ${scope} --mode protect --ready-after 7d`;
+
+  async function startMonitoring() {
+    const cluster = await startCluster();
+    const output = await cluster.run(`protect ${scope} --restrict --record`);
+    await cluster.advance('1s');
+    const web = await cluster.deploy('web');
+    for (const greeting of GREETINGS) web.exec(...greeting);
+    await cluster.untilQuiet();
+    return { cluster, web, output };
+  }
+
+  it('four commands protect a workload, and the first prints the next two', async () => {
+    const { cluster, web, output } = await startMonitoring();
+    expect(output).toMatch(/warning: the policy will record .* secrets/);
+    expect(listNextSteps(output)).toEqual([`violations -w ${where}`, allow, gradual]);
+    expect(findCommands(await print(cluster, `${gradual} --dry-run`), '')).toEqual([allow]);
+
+    await cluster.run(`${allow} --yes --wait`);
+    await pass(cluster, '7d');
+    const switched = await cluster.run(gradual);
+    expect(switched).toContain('Switched 1 workload to protect mode, and left none in monitor mode.');
+    expect(web.exec(...shell('echo Hello Paris'))).toBe('allowed');
+    expect(web.exec(...shell('du -s /data'))).toBe('denied');
+
+    const exported = await cluster.run(`export ${where}`);
+    expect(exported).toContain('echo Hello {}{}?');
+    expect(exported).toContain('violationArguments: Record');
+    const listed = await print(cluster, 'violations');
+    expect(listed).toContain("sh -c 'du -s /data'");
+    expect(output + switched + listed).not.toContain('Omit');
+  });
+
+  it('records nothing without --record', async () => {
+    const cluster = await startCluster();
+    const web = await cluster.deploy('web');
+    const output = await cluster.run(`protect ${scope} --restrict`);
+    expect(listNextSteps(output)).toEqual([`violations -w ${where}`, gradual]);
+    expect(web.exec(...shell('login hunter2'))).toBe('reported');
+    expect(await print(cluster, 'violations -o json')).not.toContain('hunter2');
+  });
+
+  it('the second command allows neither a written file nor the shell commands of an attacked workload', async () => {
+    const { cluster } = await startMonitoring();
+    const attacked = await cluster.deploy('attacked');
+    for (const start of [MINER, shell('date')]) attacked.exec(...start);
+    await cluster.untilQuiet();
+    expect(await cluster.run(`${allow} --yes --wait`)).toContain('That may be an attack');
+    await pass(cluster, '7d');
+    await cluster.run(gradual);
+    expect(listWaiting(cluster)).toEqual(['attacked']);
+    expect(await cluster.run(`export ${where}`)).not.toMatch(/miner|date/);
+  });
+
+  it('--record in protect mode starts no trial, and keeps denying', async () => {
+    const cluster = await startCluster();
+    const web = await cluster.deploy('web');
+    await cluster.run(`protect ${scope} --restrict --mode protect --yes`);
+    await cluster.run(`protect ${scope} --record`);
+    expect(web.exec(...shell('uptime'))).toBe('denied');
+    expect(await print(cluster, 'violations')).toContain('sh -c uptime');
+    expect(await cluster.run(`export ${where}`)).not.toContain('trial');
+  });
+
+  it('a later --record keeps the time for which a workload was monitored', async () => {
+    const cluster = await startCluster();
+    await cluster.run(`protect ${scope} --restrict`);
+    await cluster.advance('1s');
+    await cluster.deploy('web');
+    await pass(cluster, '7d');
+    expect(listNextSteps(await cluster.run(`protect ${scope} --record`))).toContain(gradual);
+    expect(await cluster.run(gradual)).toContain('Switched 1 workload to protect mode');
+  });
+
+  it('suggests a switch at once only for rules that were enforced before', async () => {
+    const cluster = await startCluster();
+    await cluster.run(`protect ${scope} --mode protect --yes`);
+    const monitor = `protect ${scope} --mode monitor`;
+    for (const line of [monitor, monitor])
+      expect(listNextSteps(await cluster.run(line))).toContain(`protect ${scope} --mode protect`);
+    expect(listNextSteps(await cluster.run(`${monitor} --restrict`))).toContain(gradual);
+  });
+});
+
+describe('a namespace whose policy has the name of the cluster policy', () => {
+  async function startWith(...lines: readonly string[]) {
+    const cluster = await startCluster();
+    for (const line of lines) await cluster.run(line);
+    const web = await cluster.deploy('web');
+    for (const greeting of GREETINGS) web.exec(...greeting);
+    await cluster.untilQuiet();
+    return cluster;
+  }
+
+  it('the name means the policy of the namespace, and cwp/NAME the cluster policy', async () => {
+    const cluster = await startWith(
+      'protect cluster --restrict --record',
+      'protect namespace shop --restrict --record',
+    );
+    expect(await cluster.run(`${ALLOW_IN_SHOP} --yes`)).toContain('1 shell command in WorkloadPolicy');
+    expect(await cluster.run('policy allow cwp/only-images ns/shop --from-violations --yes')).toContain(
+      '1 shell command in ClusterWorkloadPolicy',
+    );
+  });
+
+  it('the name means the cluster policy if only that denies shells', async () => {
+    const cluster = await startWith('protect cluster --restrict --record', 'protect namespace shop');
+    expect(await cluster.run(`${ALLOW_IN_SHOP} --yes`)).toContain('1 shell command in ClusterWorkloadPolicy');
+  });
+
+  it('ns/NAME is refused if no policy of that name denies shells', async () => {
+    const cluster = await startWith('protect namespace shop');
+    expect(await print(cluster, `${ALLOW_IN_SHOP} --yes`)).toContain(
+      'needs a policy that applies to all pods and denies shells',
+    );
+  });
+});
