@@ -4,6 +4,7 @@ import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
 import { parse } from 'yaml';
 import { CHART } from '../host/repository.ts';
 import { describeChoices } from './chart-values.ts';
+import { SharedDescriptions } from './markdown.ts';
 import type { SchemaNode } from './resource-definitions.ts';
 
 const INTRODUCTION = `# runtime-enforcer
@@ -43,6 +44,9 @@ The labels and annotations apply to all objects except the CRDs and \`extraObjec
 \`npm run generate\` generates this reference from \`values.yaml\` and \`values.schema.json\`. The chart rejects unknown keys, except under
 \`global\` and in objects that it only passes on, such as the items of \`extraVolumes\`.`;
 
+/** The descriptions of a value that several components have differ only in these words. */
+const COMPONENT = /\bthe (?:agent|controller|debugger|collector)'s\b/g;
+
 /** Generates the chart's README from the default values and their schema. */
 export async function createChartReadme(): Promise<string> {
   const [values, schema] = await Promise.all(
@@ -50,11 +54,17 @@ export async function createChartReadme(): Promise<string> {
       async (name) => parse(await readFile(join(CHART, name), 'utf8')) as unknown,
     ),
   );
-  return `${[INTRODUCTION, ...describeGroup(schema as SchemaNode, values, [])].join('\n\n')}\n`;
+  const blocks = describeGroup(schema as SchemaNode, values, [], new SharedDescriptions());
+  return `${[INTRODUCTION, ...blocks].join('\n\n')}\n`;
 }
 
 /** Returns Markdown blocks: a list of the group's values, then a section for each nested group. */
-function describeGroup(group: SchemaNode, defaults: unknown, parents: readonly string[]): string[] {
+function describeGroup(
+  group: SchemaNode,
+  defaults: unknown,
+  parents: readonly string[],
+  shared: SharedDescriptions,
+): string[] {
   const items: string[] = [];
   const sections: string[] = [];
   for (const [key, property] of Object.entries(group.properties ?? {})) {
@@ -64,12 +74,14 @@ function describeGroup(group: SchemaNode, defaults: unknown, parents: readonly s
     const { description = '' } = property;
     if (property.properties === undefined) {
       const byDefault = value === undefined ? '' : ` Default: \`${JSON.stringify(value)}\`.`;
-      items.push(`- ${name}: ${description}${describeChoices(property)}${byDefault}`);
+      const own = `${description}${describeChoices(property)}`;
+      const text = shared.describe(`${key} ${own.replaceAll(COMPONENT, '')}`, own, name);
+      items.push(`- ${name}: ${text}${byDefault}`);
     } else {
       sections.push(
         `##${'#'.repeat(path.length)} ${name}`,
         description,
-        ...describeGroup(property, value, path),
+        ...describeGroup(property, value, path, shared),
       );
     }
   }

@@ -53,15 +53,16 @@ function section(
     return optional ? `[${word}]` : word;
   });
   const title = [path, ...words].join(' ');
-  const text = [`${summary}.`, lead, details].filter(Boolean).join(' ');
+  // `proposal promote` is another name for `promote`, so its details and options are not listed a second time.
+  const isAlias = path === 'proposal promote';
+  const text = isAlias ? `${summary}.` : [`${summary}.`, lead, details].filter(Boolean).join(' ');
   const lines = [`### \`${title}\``, ''];
   if (examples.length > 0) {
     const shown = examples.map(([command, effect]) => `# ${effect}\n${PROGRAM} ${command}`);
     lines.push('```sh', shown.join('\n\n'), '```', '');
   }
   lines.push(escapeMarkdown(text), '');
-  // `proposal promote` is another name for `promote`, so its options are not listed a second time.
-  if (options.length > 0 && path !== 'proposal promote')
+  if (options.length > 0 && !isAlias)
     lines.push(...optionLines(withMainOptionsFirst(options, mainOptions), common), '');
   return `${lines.join('\n')}\n`;
 }

@@ -37,3 +37,22 @@ export function withSection(page: string, name: string, text: string): string {
   if (start < 0 || end < start) throw new Error(`the page has no lines ${opening} and ${closing}`);
   return `${page.slice(0, start)}${opening}\n\n${text.trim()}\n\n${page.slice(end)}`;
 }
+
+/** A shorter description is easier to read again than to look up. */
+const MIN_WORDS_OF_SHARED_DESCRIPTION = 12;
+
+/** Keeps a generated page from repeating long descriptions, by referring to the place of their first occurrence. */
+export class SharedDescriptions {
+  readonly #places = new Map<string, string>();
+
+  /**
+   * Returns `description`, or a reference to the earlier place that has the same `key`.
+   *
+   * @param place the Markdown with which a later occurrence refers to this one
+   */
+  describe(key: string, description: string, place: string): string {
+    if (description.split(' ').length < MIN_WORDS_OF_SHARED_DESCRIPTION) return description;
+    const first = this.#places.getOrInsert(key, place);
+    return first === place ? description : `Works like ${first}.`;
+  }
+}

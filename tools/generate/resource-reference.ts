@@ -1,4 +1,4 @@
-import { escapeMarkdown, toCodeList, toPage } from './markdown.ts';
+import { escapeMarkdown, SharedDescriptions, toCodeList, toPage } from './markdown.ts';
 import { elementOf, type ResourceDefinition, type SchemaNode } from './resource-definitions.ts';
 
 const INTRODUCTION = `This page describes every field of the three resources. \`kubectl explain\` shows the same descriptions. For an
@@ -11,10 +11,11 @@ In a heading, \`*\` stands for any key of a map, and \`[]\` stands for any item 
 
 const STANDARD_FIELDS = new Set(['apiVersion', 'kind', 'metadata']);
 
-/** Renders the reference of all resources' fields. A nested object that occurs in several places is described once. */
+/** Renders the reference of all resources' fields. An object or a field that occurs in several places is described once. */
 export function resourceReference(definitions: readonly ResourceDefinition[]): string {
   /** The link to the section of each object that is already described, keyed by the JSON of the object's properties. */
   const described = new Map<string, string>();
+  const shared = new SharedDescriptions();
 
   function describeObject(kind: string, object: SchemaNode, path: string): string[] {
     const sections: string[] = [];
@@ -22,13 +23,15 @@ export function resourceReference(definitions: readonly ResourceDefinition[]): s
       .filter(([name]) => path !== '' || !STANDARD_FIELDS.has(name))
       .map(([name, field]) => {
         const { step, element } = elementOf(field);
-        const facts = describeField(field, object.required?.includes(name) ?? false);
+        const own = describeField(field);
+        const place = `[\`${path}${name}\`](#${toAnchor(kind, path)}) of ${kind}`;
+        const type = `${typeOf(field)}${object.required?.includes(name) === true ? ', required' : ''}`;
+        const facts = `(${type}). ${shared.describe(`${name} ${own}`, own, place)}`;
         if (element.properties === undefined) return `- \`${name}\` ${facts}`;
         const key = JSON.stringify(element.properties);
         if (!described.has(key)) {
           const inner = `${path}${name}${step}`;
-          const anchor = `${kind}-${inner}`.toLowerCase().replaceAll(/[^a-z\d-]/g, '');
-          described.set(key, `See [its fields](#${anchor}).`);
+          described.set(key, `See [its fields](#${toAnchor(kind, inner)}).`);
           sections.push(`### ${kind} \`${inner}\``, ...describeObject(kind, element, `${inner}.`));
         }
         return `- \`${name}\` ${facts} ${described.get(key) ?? ''}`;
@@ -45,7 +48,13 @@ export function resourceReference(definitions: readonly ResourceDefinition[]): s
   return toPage('Resources', "the chart's CRDs", [INTRODUCTION, ...kinds]);
 }
 
-function describeField(field: SchemaNode, isRequired: boolean): string {
+/** Returns the anchor of the section for the object at `path`, which is empty for the resource itself. */
+function toAnchor(kind: string, path: string): string {
+  const heading = path === '' ? kind : `${kind}-${path}`;
+  return heading.toLowerCase().replaceAll(/[^a-z\d-]/g, '');
+}
+
+function describeField(field: SchemaNode): string {
   const { element } = elementOf(field);
   const choices = element.enum?.filter((choice) => choice !== '');
   const limit = field.maxItems ?? field.maxProperties;
@@ -56,7 +65,7 @@ function describeField(field: SchemaNode, isRequired: boolean): string {
     limit === undefined ? '' : `At most ${limit.toLocaleString('en')} entries.`,
     field.default === undefined ? '' : `Default: \`${JSON.stringify(field.default).replaceAll('"', '')}\`.`,
   ].filter((sentence) => sentence !== '');
-  return [`(${typeOf(field)}${isRequired ? ', required' : ''}).`, ...sentences].join(' ');
+  return sentences.join(' ');
 }
 
 function typeOf(field: SchemaNode, ending: '' | 's' = ''): string {
