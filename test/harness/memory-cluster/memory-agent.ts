@@ -158,6 +158,7 @@ export class MemoryAgent {
       ...NO_READERS,
       cgroupId: (path: string) => BigInt(files.inodeOf(path)),
       startReader: kernel.startReader.bind(kernel),
+      pinnedProgram: () => ({ id: 0, info: () => ({ recursionMisses: 0n }) }),
     };
     const common = { native, maps, log: this.#log, countFailure };
     const pins = pinDirectory(`${directory}/pins`, 1);
