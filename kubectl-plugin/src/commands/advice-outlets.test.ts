@@ -205,7 +205,7 @@ it.each<[string, Situation, string]>([
   [
     'the same, already denied',
     { rules: NO_SHELLS, records: [perl('ann'), perl('bob')], mode: 'protect' },
-    '',
+    'explain>narrow',
   ],
   [
     'texts that only wide placeholders fit',

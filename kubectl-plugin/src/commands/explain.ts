@@ -61,6 +61,7 @@ import {
   type StoredAdvice,
   toBranches,
 } from '../views/advice/next-steps.ts';
+import { adviseOnDeniedCommand } from '../views/advice/denied-command.ts';
 import { describeDebugAccess } from '../views/advice/violation-remedies.ts';
 import { findWorkloadPod, resolveWorkload } from '../model/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
@@ -352,7 +353,8 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   const need = [...adviseOnNeed(advised, 'explain', allowCommands), ...releaseSteps];
   if (evidence !== undefined) {
     const { storedSteps, pods } = explanation;
-    yield* formatBranches(toBranches(evidence, storedSteps, need, pods));
+    const ofCommand = verdict.outcome === 'denied' ? adviseOnDeniedCommand(nextSteps) : undefined;
+    yield* formatBranches(toBranches(evidence, storedSteps, ofCommand ?? need, pods));
     return;
   }
   const suspicion = nextSteps.find((step) => step.suspicion !== undefined)?.suspicion;

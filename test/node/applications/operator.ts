@@ -130,7 +130,8 @@ export function createOperator(
       const [line] =
         new RegExp(`kubectl runtime-enforcer policy (allow|set) ${policyOperand(policy)} .*`).exec(advice) ??
         [];
-      if (line !== undefined) return line;
+      // A rule for one of several varying commands would not let the next one run.
+      if (line !== undefined && !advice.includes('To allow only this one')) return line;
       isUnlistable ||= advice.includes('shell-commands.md#when-no-rule-is-possible');
     }
     const shell = status?.violations.find(({ executablePath }) => isShell(executablePath));

@@ -117,7 +117,7 @@ export function adviseOnDirectories(steps: readonly Advice[], place: Outlet): Me
 }
 
 /** Names a policy in a message. The copy of a cluster policy is called by the name of the cluster policy. */
-function namePolicy(policy: WorkloadPolicy): string {
+export function namePolicy(policy: WorkloadPolicy): string {
   const manager = managerOf(policy);
   if (manager === undefined) return `policy ${policy.metadata.name}`;
   return `cluster policy ${manager}${isTrial(policy) ? ' (trial)' : ''}`;
