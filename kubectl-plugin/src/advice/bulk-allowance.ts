@@ -22,7 +22,10 @@ import { isStartedByWrittenFile } from './suspicion.ts';
 export type Omission = 'writtenFile' | 'writtenCaller' | 'possibleInjection' | 'intrusion';
 
 /** Returns why `option` must not be applied to a violation that the user has not named, or undefined if it may be. */
-export function findOmission(step: Advice, { flag, doubts = [] }: Option): Omission | undefined {
+export function findOmission(
+  step: Advice,
+  { flag, doubts = [] }: Pick<Option, 'flag' | 'doubts'>,
+): Omission | undefined {
   const { exec, entry, scope, suspicion, policies } = step;
   // With `--allow-drift`, the user has asked for changed files to be allowed.
   if (flag !== undefined) return undefined;

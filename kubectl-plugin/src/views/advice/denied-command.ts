@@ -3,18 +3,22 @@
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Advice } from '../../advice/adviser.ts';
+import { findOmission, type Omission } from '../../advice/bulk-allowance.ts';
 import { findCoveredAttack } from '../../advice/doubts.ts';
-import { listAllRecords } from '../../advice/known-violations.ts';
 import { listPrinted, type Option } from '../../advice/outlets.ts';
-import { hasOperator } from '../../advice/possible-injections.ts';
 import { adviseNow } from '../../advice/present-advice.ts';
-import { isStartedByWrittenFile } from '../../advice/suspicion.ts';
 import type { Message } from '../../base/line.ts';
 import { prose } from '../../base/prose.ts';
+import { recordsOf } from '../../evidence/links.ts';
 import { describeAttack } from '../exceptions/left-commands.ts';
 import { adviseOnNeed, listAllowCommands, namePolicy } from './next-steps.ts';
 import { optionCommand } from './violation-remedies.ts';
 
+const SIGNS: Readonly<Record<Exclude<Omission, 'intrusion'>, string>> = {
+  writtenFile: 'the container may have written the shell',
+  writtenCaller: 'a file that the container may have written has started the shell',
+  possibleInjection: 'the shell command has a pipe, a redirection or a second command',
+};
 const NO_SIGN =
   'The plugin cannot tell whether the application was meant to run this shell command, so check it with somebody who knows the application.';
 
@@ -73,15 +77,12 @@ function isInjection({ suspicion, entry }: Advice): boolean {
 
 /** Returns the signs of an attack beyond the fact that the application has started a shell, each as a clause. */
 function listSigns(step: Advice): string[] {
-  const { exec, entry, suspicion, policies } = step;
+  const { entry, suspicion, policies } = step;
   if (suspicion?.kind === 'injection') return [suspicion.why];
   if (entry?.kind === 'leftOut') return [`the shell command may have been injected, because ${entry.why}`];
-  const all = listAllRecords(policies);
-  const signs: string[] = [];
-  if (hasOperator(exec)) signs.push('the shell command has a pipe, a redirection or a second command');
-  if (isStartedByWrittenFile(exec, all))
-    signs.push('a file that the container may have written has started the shell');
-  const attack = findCoveredAttack({ ...step, all });
+  const omission = findOmission(step, { doubts: ['denied'] });
+  const signs = omission === undefined || omission === 'intrusion' ? [] : [SIGNS[omission]];
+  const attack = findCoveredAttack({ ...step, all: policies.flatMap(recordsOf) });
   return attack === undefined ? signs : [...signs, describeAttack(attack)];
 }
 

@@ -108,7 +108,7 @@ export function remedyCommand(
  * Returns the command that starts the recording of arguments in the rules of a cluster policy. An exception that sets
  * `violationArguments` stays as it is.
  */
-export function clusterRecordingCommand(name: string): Command {
+function clusterRecordingCommand(name: string): Command {
   return plugin`policy set ${name} ${OTHER_CONTAINERS} violationArguments=Record -A`;
 }
 
