@@ -109,7 +109,7 @@ it.each(['only-images ns/shop --yes', 'only-images'])(
     const allow = `policy allow ${operands} --from-violations --wait`;
     const leftOut = { exitCode: operands.includes('ns/') ? 0 : 3 };
     const output = await cluster.run(allow, leftOut);
-    expect(output).toContain('Neither an acknowledgement nor a new image ends');
+    expect(output).toContain('Neither an ordinary acknowledgement nor a new image ends');
     expect(web.exec(...shell('date'))).toBe('reported');
     // A script that pastes the printed commands must not allow the suspected file.
     expect(findCommands(output, 'policy').join()).not.toContain('miner');
@@ -118,9 +118,9 @@ it.each(['only-images ns/shop --yes', 'only-images'])(
     expect(await cluster.run(`${allow} --context staging`, leftOut)).toContain(
       `"${ending} --context staging"`,
     );
-    await runAll(cluster, [ending]);
+    await runAll(cluster, [`${ending} --reason checked`]);
     await cluster.run(allow);
-    expect(web.exec(...shell('date'))).toBe('allowed');
+    expect([web.exec(...shell('date')), web.exec(...MINER)]).toEqual(['allowed', 'reported']);
   },
 );
 

@@ -63,6 +63,7 @@ it('leads a tool that runs with and without an option to protect mode', async ()
       container app of Deployment web in namespace shop
         shell command: hostname
           kubectl runtime-enforcer policy set cwp/only-images app allowedShellCommands+=hostname --workload deployment/web -n shop --reason 'shell commands that monitor mode recorded'
+        Neither an ordinary acknowledgement nor a new image ends the suspicion, because the workload may still be vulnerable. If it was an attack, check each shell command, and allow it separately. If it was no attack, end the suspicion with "policy ack cwp/only-images --harmless --id 1 -n shop"
     "
   `);
   expect((await cluster.tryRun(`${ALLOW} --dry-run`)).stderr).toBe(stderr);

@@ -25,9 +25,9 @@ import {
   findDirectoryRemedy,
   findRemedy,
 } from '@runtime-enforcer/api/advice/remedy';
+import { isBesideInjection } from './suspected-attacks.ts';
 import { suggestShellRules, type SuggestedEntry, passes } from './shell-suggestion.ts';
 import {
-  findInjections,
   findInjection,
   findSuspicion,
   isInjectedAnywhere,
@@ -208,9 +208,9 @@ function describeInjection({ id, argumentsTruncated }: AdvisedExec): string {
 }
 
 function answerForText(each: Case, entry: SuggestedEntry): CauseAndOptions {
-  const { exec, rules, restriction = {}, restricted, all } = each;
+  const { exec, rules, restriction = {}, restricted } = each;
   const condition = each.restriction ? LISTS_ANY_TEXT : describeCondition(exec, 'Caller', rules.executables);
-  const isBesideInjection = entry.isBesideInjection || findInjections(exec, all, rules.executables).size > 0;
+  const isDoubtful = entry.isBesideInjection || isBesideInjection(exec, each, rules.executables);
   const toAnswer = (
     kind: OptionKind,
     added: Settings,
@@ -221,7 +221,7 @@ function answerForText(each: Case, entry: SuggestedEntry): CauseAndOptions {
     const cause = [`${condition}; ${why}${describeChange(settings, [])}`, ...costs].join('; ');
     return { cause, options: [{ kind, settings, costs, doubts: findDoubtsOnCommand(each, settings) }] };
   };
-  const ofText = isBesideInjection ? 'textBesideInjection' : 'text';
+  const ofText = isDoubtful ? 'textBesideInjection' : 'text';
   if (entry.kind === 'listed') return toAnswer(ofText, entry.settings, entry.caveats, 'if intended, ');
   if (entry.kind === 'unlistable' && entry.wider !== undefined) {
     const { settings, costs } = entry.wider;
@@ -239,7 +239,7 @@ function answerForText(each: Case, entry: SuggestedEntry): CauseAndOptions {
       ? { cause: `${condition}; ${entry.why}; ${LAST_RESORT_PAGE}`, options: [] }
       : (answerForRecording(each) ?? { cause: describeRemedy(exec, restricted, each.own), options: [] });
   const options = [...found.options];
-  if (entry.lastResort === undefined || isBesideInjection) return found;
+  if (entry.lastResort === undefined || isDoubtful) return found;
   if (entry.kind === 'unlistable' && !isDeniedToday(each))
     options.push(toOption('lastResort', entry.lastResort));
   // The suggestion `learnedShell` lets the caller run any shell command. So make it only for a shell that learning saw,
@@ -296,15 +296,12 @@ function answerForFile(each: Case, suspicion: Suspicion | undefined): CauseAndOp
  * Returns the kind of a suggested change that allows a file, such as `writtenFile`. The kind decides which plugin
  * commands may print or apply the change. If several kinds fit, the riskiest is returned.
  */
-function kindOfFile(
-  { exec, rules, all }: Case,
-  settings: Settings,
-  suspicion: Suspicion | undefined,
-): OptionKind {
+function kindOfFile(each: Case, settings: Settings, suspicion: Suspicion | undefined): OptionKind {
+  const { exec, rules } = each;
   if (settings.otherMountNamespaces !== undefined || settings.libraries === 'Allow') return 'unchecked';
   if (flagFor(settings) !== undefined) return 'flagged';
   if (mayBeDropped(exec)) return 'writtenFile';
-  if (isShell(exec.executablePath) && findInjections(exec, all, rules.executables).size > 0)
+  if (isShell(exec.executablePath) && isBesideInjection(exec, each, rules.executables))
     return 'textBesideInjection';
   return suspicion === undefined ? 'program' : 'suspectProgram';
 }

@@ -1,5 +1,9 @@
 // Decides which execs count as a suspected attack. The check whether a workload is ready for protect mode and `policy
 // allow --from-violations -A` both use this definition.
+import { isDeepStrictEqual } from 'node:util';
+import { isOfSameContainer } from '@runtime-enforcer/api/advice/remedy';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { oncePerObject } from '../base/memoize.ts';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import { AFTER_ALL_ENDS, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
@@ -13,13 +17,20 @@ import { attributeExec } from '@runtime-enforcer/api/status/violations/exec-attr
 import { causeOf, workloadKey } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import type { AdvisedExec, Question } from './case.ts';
 import { listAllRecords } from './known-violations.ts';
-import { findInjectionsAmong } from './suspicion.ts';
+import { findInjections, findInjectionsAmong, findShellStarts } from './suspicion.ts';
 
 type Evidence = Omit<Question, 'nowMs'>;
 
 const findAdditions = oncePerObject(compareCommands);
 const findAllAdditions = oncePerObject(
   (policies: readonly WorkloadPolicy[]): ReadonlySet<AdvisedExec> => new Set(policies.flatMap(findAdditions)),
+);
+const listHarmless = oncePerObject((policies: readonly WorkloadPolicy[]) =>
+  policies.flatMap((holder) =>
+    (holder.status?.acknowledgedViolations ?? []).flatMap(({ violation, harmless }) =>
+      harmless ? { holder, violation } : [],
+    ),
+  ),
 );
 /** Returns the violations that can be suspected attacks, whichever policy is asked about. */
 const findCandidates = oncePerObject((policies: readonly WorkloadPolicy[]) =>
@@ -31,18 +42,83 @@ const findCandidates = oncePerObject((policies: readonly WorkloadPolicy[]) =>
  * - a violation or a learned exec of a file that the container may have written, unless {@link isUsualFile} is true
  * - a violation whose shell command looks like an injection into another command of the same caller
  *
- * Such an exec counts even after an acknowledgement, until `policy` allows it permanently. An exec that is attributed
- * to `kubectl exec` does not count.
+ * Such an exec counts even after an ordinary acknowledgement, because real attacks are acknowledged too. It counts until
+ * `policy` allows it permanently, or a user declares it harmless. An exec that is attributed to `kubectl exec` does not
+ * count.
  *
  * A false result proves nothing. An attacker's command need not resemble another one, and a status can lose the record
  * of the original command.
  * @param exec if this is a violation, it must be the very object that the status of one of the policies holds
  */
 export function isSuspectedAttack(exec: AdvisedExec, { policy, policies, workloads }: Evidence): boolean {
-  if (!showsSignOfAttack(exec, policies)) return false;
+  if (!showsSignOfAttack(exec, policies) || isDeclaredHarmless(exec, { policy, policies })) return false;
   const isEnteredOnlyBySessions = workloads?.isEnteredOnlyBySessions(exec) ?? false;
   if (attributeExec(exec, { isEnteredOnlyBySessions }) === 'session') return false;
   return !isAllowedBy(rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), exec);
+}
+
+/**
+ * Whether a user has declared an exec harmless with `policy ack --harmless`. That also covers what learning and other
+ * policies have recorded of the same exec, but not a violation that occurred later or in another pod.
+ */
+export function isDeclaredHarmless(exec: AdvisedExec, { policy, policies }: Evidence): boolean {
+  return listHarmless(policies).some(
+    ({ holder, violation }) => countsFor(policy, holder) && isRecordOf(exec, violation),
+  );
+}
+
+/** Returns a violation that a user can declare harmless to end the suspicion about `exec`, and the policy that holds it. */
+export function findDeclarable(
+  exec: AdvisedExec,
+  { policy, policies }: Evidence,
+): { readonly holder: WorkloadPolicy; readonly violation: ViolationRecord } | undefined {
+  for (const holder of [policy, ...policies].filter((each) => countsFor(policy, each))) {
+    const violation = recordsOf(holder).find((each) => isRecordOf(exec, each));
+    if (violation !== undefined) return { holder, violation };
+  }
+  return undefined;
+}
+
+/**
+ * Whether a harmless violation of `holder` ends a suspicion for `policy`. A tenant must not be able to use a policy of
+ * their own to end a suspicion that holds back exceptions of the cluster policy.
+ */
+function countsFor(policy: WorkloadPolicy, holder: WorkloadPolicy): boolean {
+  return holder.metadata.name === policy.metadata.name || managerOf(holder) !== undefined;
+}
+
+/** Whether `violation` records the same occurrences as `exec`, or those and later ones in the same pod. */
+function isRecordOf(exec: AdvisedExec, violation: ViolationRecord): boolean {
+  if (!isOfSameContainer(exec, violation) || exec.executablePath !== violation.executablePath) return false;
+  // Only one of the two records may have the arguments. They do not matter for a written file, but for a shell they are
+  // all that tells the harmless command from the others.
+  const isSameCall =
+    exec.caller === violation.caller && isDeepStrictEqual(exec.arguments, violation.arguments);
+  if (!isSameCall && !mayBeDropped(violation)) return false;
+  const { podName, lastObservedTimestamp } = exec;
+  // Learning records neither the pod nor each occurrence. If a learned exec occurs again, its new violation counts.
+  if (lastObservedTimestamp === undefined) return true;
+  return (
+    podName === violation.podName &&
+    Date.parse(lastObservedTimestamp) <= Date.parse(violation.lastObservedTimestamp)
+  );
+}
+
+/**
+ * Whether the caller of an exec has also run a shell command that looks like an injection, and that no user has declared
+ * harmless.
+ */
+export function isBesideInjection(
+  exec: AdvisedExec,
+  evidence: Evidence,
+  rules: Settings | undefined,
+): boolean {
+  const all = listAllRecords(evidence.policies);
+  const injected = findInjections(exec, all, rules);
+  if (injected.size === 0) return false;
+  return findShellStarts(exec, all).some(
+    (start) => injected.has(shellCommandOf(start) ?? '') && !isDeclaredHarmless(start, evidence),
+  );
 }
 
 /**

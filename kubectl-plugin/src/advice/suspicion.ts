@@ -193,7 +193,7 @@ function compareTexts(
  * Returns the execs in which this exec's caller started a shell, in the same container of the same workload. The given
  * exec is included if it is a shell.
  */
-function findShellStarts(exec: WorkloadExec, all: readonly ViolationRecord[]): WorkloadExec[] {
+export function findShellStarts(exec: WorkloadExec, all: readonly ViolationRecord[]): WorkloadExec[] {
   const others = listRecordsOfContainer(all, exec).filter(({ caller }) => caller === exec.caller);
   return [exec, ...others].filter(({ executablePath }) => hasShellName(executablePath, 'restricted'));
 }

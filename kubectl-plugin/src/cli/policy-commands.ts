@@ -286,7 +286,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'ack',
       summary: 'Acknowledge violations, without allowing anything',
       details:
-        'An acknowledged violation leaves the list of violations, and is kept with your reason. The rules of the policy do not change.\n\nSelect the violations in one of three ways: by their IDs, with filters such as --workload, or with --all. Unless you give IDs, the command lists the selected violations, and on a terminal asks for confirmation.',
+        'An acknowledged violation leaves the list of violations, and is kept with your reason. The rules of the policy do not change.\n\nSelect the violations in one of three ways: by their IDs, with filters such as --workload, or with --all. Unless you give IDs, the command lists the selected violations, and on a terminal asks for confirmation.\n\nA suspected attack still counts after an acknowledgement, unless you add --harmless. That option needs IDs, and also accepts a violation that is already acknowledged. For the copy of a cluster policy, it needs the permission to update that cluster policy.',
       operands: [
         { ...POLICY, optional: true },
         { name: 'VIOLATION-ID', optional: true, repeated: true, completes: 'violationIds' },
@@ -295,6 +295,11 @@ export const POLICY_COMMANDS: CommandSpec = {
         {
           flags: '--reason <text>',
           help: 'why you acknowledge the violations; without this option, it is read from standard input',
+        },
+        repeatable('--id <id>', 'acknowledge the violation with this ID'),
+        {
+          flags: '--harmless',
+          help: 'declare that the violations were not an attack; their execs stay forbidden',
         },
         ...VIOLATION_FILTERS,
         { flags: '--all', help: 'acknowledge all violations of POLICY, or without POLICY, of the namespace' },

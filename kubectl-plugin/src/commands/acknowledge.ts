@@ -1,9 +1,10 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { UsageError } from '../base/plugin-error.ts';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { listObjects, POLICIES } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { formatTable } from '../output/table.ts';
-import { planAcknowledgements, selectViolations } from '../plans/rules/acknowledgement.ts';
+import { listSelectable, planAcknowledgements, selectViolations } from '../plans/rules/acknowledgement.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { CONTINUE } from '../plans/plan.ts';
 import { readViolationFilter } from '../model/violation-filter.ts';
@@ -17,7 +18,10 @@ import { findPolicies } from '../cluster/policy-lookup.ts';
  */
 export const acknowledge = createWriteCommand(EDITING, async (context, [operand, ...idTexts], options) => {
   const name = operand === undefined ? undefined : policyName(operand);
-  const ids = [...new Set(idTexts.map(parseId))];
+  const ids = [...new Set([...idTexts, ...options.texts('id')].map(parseId))];
+  const isHarmless = options.flag('harmless');
+  if (isHarmless && ids.length === 0)
+    throw new UsageError('--harmless needs the ID of each violation that you have checked', 'pass --id ID');
   const filter = await readViolationFilter(context, options);
   const isEverywhere = options.flag('all-namespaces');
   if ([ids.length > 0, filter !== undefined, options.flag('all')].filter(Boolean).length !== 1)
@@ -26,6 +30,7 @@ export const acknowledge = createWriteCommand(EDITING, async (context, [operand,
     );
   if (isEverywhere && name !== undefined)
     throw new UsageError('a policy cannot be combined with --all-namespaces');
+  if (isEverywhere && ids.length > 0) throw new UsageError('--id cannot be combined with --all-namespaces');
   const connection = await context.connect();
   const { reader, namespace } = connection;
   const objects =
@@ -34,9 +39,13 @@ export const acknowledge = createWriteCommand(EDITING, async (context, [operand,
       : await findPolicies(connection, operand);
   // If the user named a cluster policy that has a trial, `objects` holds two copies of it: first the enforced copy, and
   // then the trial's copy. The same violation ID can occur in both copies, so IDs refer only to the first.
-  const chosen = ids.length > 0 ? objects.slice(0, 1) : objects;
+  let chosen = objects;
+  if (ids.length > 0)
+    chosen = operand === undefined ? [findHolder(objects, ids, isHarmless)] : objects.slice(0, 1);
   const targets = chosen
-    .map((object) => selectViolations(object, ids.length > 0 ? ids : (filter ?? (() => true))))
+    .map((object) =>
+      selectViolations(object, ids.length > 0 ? ids : (filter ?? (() => true)), { isHarmless }),
+    )
     .filter(({ records }) => records.length > 0);
   if (targets.length === 0) return { notes: ['No violations found.'] };
   const rows = targets.flatMap(({ place, records }) =>
@@ -55,6 +64,26 @@ export const acknowledge = createWriteCommand(EDITING, async (context, [operand,
     },
   };
 });
+
+/** Returns the one policy that has violations with these IDs. An ID is unique only within a policy, so there can be several. */
+function findHolder(
+  policies: readonly KubeObject[],
+  ids: readonly number[],
+  isHarmless: boolean,
+): KubeObject {
+  const holders = policies.filter((policy) =>
+    listSelectable(policy, { isHarmless }).some(({ id }) => ids.includes(id)),
+  );
+  const [holder, other] = holders;
+  if (holder === undefined)
+    throw new PluginError(`no policy in this namespace has a violation with the ID ${ids.join(' or ')}`);
+  if (other === undefined) return holder;
+  const names = holders.map(({ metadata }) => metadata.name).join(', ');
+  throw new UsageError(
+    `several policies have a violation with the ID ${ids.join(' or ')}`,
+    `name one of these policies: ${names}`,
+  );
+}
 
 function parseId(text: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);

@@ -208,11 +208,12 @@ function rowsOf(object: KubeObject, wanted: Wanted, note: (line: Line) => void):
     const status = policyStatusOf(object);
     const place = { namespace: object.metadata.namespace ?? '', policy: object.metadata.name };
     const rows: readonly ViolationRow[] = wanted.acknowledged
-      ? status.acknowledgedViolations.map(({ violation, reason, acknowledgedBy }) => ({
+      ? status.acknowledgedViolations.map(({ violation, reason, acknowledgedBy, harmless }) => ({
           ...place,
           record: violation,
           reason,
           acknowledgedBy,
+          harmless,
         }))
       : status.violations.map((record) => ({ ...place, record }));
     return rows.filter(({ record }) => wanted.filter?.(record) ?? true);
@@ -279,6 +280,14 @@ function newestFirst({ record: one }: ViolationRow, { record: other }: Violation
   return Date.parse(other.lastObservedTimestamp) - Date.parse(one.lastObservedTimestamp) || other.id - one.id;
 }
 
-function plainRow({ namespace, policy, record, reason, acknowledgedBy, deniedBy }: ViolationRow): object {
-  return { namespace, policy, ...record, deniedBy, acknowledgedReason: reason, acknowledgedBy };
+function plainRow({
+  namespace,
+  policy,
+  record,
+  reason,
+  acknowledgedBy,
+  harmless,
+  deniedBy,
+}: ViolationRow): object {
+  return { namespace, policy, ...record, deniedBy, acknowledgedReason: reason, acknowledgedBy, harmless };
 }

@@ -1,6 +1,6 @@
 // Checks which workloads of a namespace are ready for protect mode. This file collects the facts about each workload,
 // and `checkReadiness` in lib/api makes the decision.
-import { isSuspectedAttack } from '../advice/suspected-attacks.ts';
+import { isDeclaredHarmless, isSuspectedAttack } from '../advice/suspected-attacks.ts';
 import { finishSteps } from '@runtime-enforcer/api/base/steps';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { findNarrowedScopes } from '@runtime-enforcer/api/policy/changes/narrowing';
@@ -149,7 +149,16 @@ class NamespaceEvidence {
       return (workload.exists || records.length > 0) && !workload.isExempt ? toTraces(workload, records) : [];
     });
     const { denials = forecast(facts, { after: [policy] }) } = question;
-    this.#denials = Map.groupBy(denials, ({ workload }) => workload.key);
+    // A user who declares a violation harmless accepts that protect mode denies its exec. A container cannot start
+    // without its entrypoint, though.
+    const isAccepted = ({ source, role, exec }: Denial): boolean =>
+      (source === 'violation' || source === 'learning') &&
+      role !== 'entrypoint' &&
+      isDeclaredHarmless(exec, evidence);
+    this.#denials = Map.groupBy(
+      denials.filter((each) => !isAccepted(each)),
+      ({ workload }) => workload.key,
+    );
     this.#isWitnessBehind =
       witness !== undefined && rulesSinceMs !== Infinity && hasWiderRules(witness.spec, policy.spec);
     const keys = new Set(this.#traces.map(({ key }) => key));

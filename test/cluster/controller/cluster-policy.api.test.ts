@@ -5,6 +5,7 @@ import {
   API_VERSION,
   CLUSTER_POLICY_LABEL,
   GROUP,
+  HARMLESS_ANNOTATION_PREFIX,
   MANAGED_POLICY_ANNOTATION,
   POLICY_LABEL,
   REQUIRE_POLICY_LABEL,
@@ -235,6 +236,29 @@ describe('a cluster policy', () => {
     const annotations = { [`${ACKNOWLEDGE_ANNOTATION_PREFIX}${violations[0]?.id}`]: 'a test' };
     expect(await outcome(asTenant('PATCH', COPY, { metadata: { annotations } }))).toBe('ok');
     await expect.poll(() => statusOf('images')).toMatchObject({ activeViolationCount: 0, topNamespaces: [] });
+  });
+
+  it('lets only a user who may change the cluster policy declare a violation harmless', async () => {
+    const readAcknowledged = async () =>
+      ((await read(COPY))['status'] as { acknowledgedViolations: { violation: { id: number } }[] })
+        .acknowledgedViolations;
+    const [entry] = await readAcknowledged();
+    const harmless = { [`${HARMLESS_ANNOTATION_PREFIX}${entry?.violation.id}`]: 'true' };
+    const both = {
+      ...harmless,
+      [`${ACKNOWLEDGE_ANNOTATION_PREFIX}${entry?.violation.id}`]: 'a health check',
+    };
+    for (const annotations of [harmless, both])
+      expect(await outcome(asTenant('PATCH', COPY, { metadata: { annotations } }))).toContain(
+        'only a user who may update ClusterWorkloadPolicy "images" can declare a violation harmless',
+      );
+    const status = { acknowledgedViolations: [{ ...entry, harmless: true }] };
+    expect(await outcome(asTenant('PATCH', `${COPY}/status`, { status }))).toContain(MANAGED);
+
+    await expect.poll(async () => (await read(COPY)).metadata.annotations ?? {}).toEqual({});
+    expect(await outcome(send('PATCH', COPY, { metadata: { annotations: both } }))).toBe('ok');
+    await expect.poll(readAcknowledged).toMatchObject([{ harmless: true, reason: 'a health check' }]);
+    await expect.poll(async () => (await read(COPY)).metadata.annotations ?? {}).toEqual({});
   });
 
   it('hands a namespace over to another, and takes it back, without deleting the managed policy', async () => {

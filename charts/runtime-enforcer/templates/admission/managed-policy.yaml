@@ -39,6 +39,7 @@ spec:
         && ['labels', 'finalizers', 'ownerReferences'].all(f, variables.after.metadata[?f] == variables.before.metadata[?f])
         && [variables.before, variables.after].all(o, o.metadata.?annotations.orValue({}).all(key,
         key.startsWith('runtimeenforcer.kubewarden.io/acknowledge-')
+        || key.startsWith('runtimeenforcer.kubewarden.io/harmless-')
         || key.startsWith('runtimeenforcer.kubewarden.io/acknowledged-by-')
         || variables.after.metadata.?annotations[?key] == variables.before.metadata.?annotations[?key]))
     # All annotations of an object share 256 KiB. Half of that stays free for the temporary exceptions of the cluster policy.
@@ -94,6 +95,18 @@ spec:
         acknowledgement takes annotations, so shorten the reasons, or wait until the
         controller has stored the pending acknowledgements
       reason: Invalid
+    # Once a suspected attack is declared harmless, the plugin adds the workload's shell commands to the cluster policy
+    # again. So a tenant, who may only acknowledge violations, must not declare that.
+    - expression: >-
+        !variables.isManaged || request.operation == 'DELETE'
+        || variables.after.metadata.?annotations.orValue({}).all(key, !key.startsWith('runtimeenforcer.kubewarden.io/harmless-')
+        || variables.after.metadata.annotations[?key] == variables.before.metadata.?annotations[?key])
+        || variables.mayChangeClusterPolicy
+      messageExpression: >-
+        'only a user who may update ClusterWorkloadPolicy "'
+        + variables.before.metadata.labels['runtimeenforcer.kubewarden.io/cluster-policy']
+        + '" can declare a violation harmless. Ask its administrator, or acknowledge the violation without --harmless'
+      reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

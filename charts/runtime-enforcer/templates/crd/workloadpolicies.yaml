@@ -594,6 +594,9 @@ spec:
                         description: >-
                           The Kubernetes user who acknowledged the violation, as the admission webhook recorded it.
                         maxLength: 253
+                      harmless:
+                        type: boolean
+                        description: True if the user declared that the violation was not an attack.
                       acknowledgedAt:
                         type: string
                         description: When the violation was acknowledged.

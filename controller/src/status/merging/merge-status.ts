@@ -139,8 +139,9 @@ export function policyStatus(input: StatusInput): StatusOutcome {
   const remaining = new Set(kept.map(({ id }) => id));
   const counted = withDisplaced(bounded, { previous: before.violations, resumed, displaced }, nowMs);
   const removed = merged.violations.filter(({ id }) => !remaining.has(id));
-  for (const entry of [...acknowledged.taken, ...before.acknowledgedViolations])
-    if (!acknowledged.acknowledgedViolations.includes(entry)) removed.push(entry.violation);
+  const stillAcknowledged = new Set(acknowledged.acknowledgedViolations.map(({ violation }) => violation));
+  for (const { violation } of [...acknowledged.taken, ...before.acknowledgedViolations])
+    if (!stillAcknowledged.has(violation)) removed.push(violation);
   const spec = reading.ok ? reading.spec : undefined;
   return {
     status: withLostEvidence(counted, { before, removed, unrecorded: input.unrecorded ?? [], spec, now }),

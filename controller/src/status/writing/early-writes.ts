@@ -18,6 +18,7 @@ import {
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { type KnownPolicy, statusOf } from '../known-policy.ts';
+import { findRequested } from '../merging/acknowledgement.ts';
 import { WriteBudget } from './write-budget.ts';
 
 /** The time for which a requested write is delayed, so that further requests for the same policy can share it. */
@@ -182,11 +183,9 @@ function workloadViolationKey(violation: WorkloadViolation): string {
   return JSON.stringify([workloadKind, workloadName, executableKey(violation), violationVariant(violation)]);
 }
 
-/**
- * Returns whether an annotation of the policy asks to acknowledge a violation that the status still lists as active.
- */
+/** Returns whether an annotation of the policy asks for an acknowledgement that the status does not show yet. */
 export function hasOpenRequest({ object, requests }: KnownPolicy): boolean {
   if (requests.length === 0) return false;
-  const active = new Set(statusOf(object).violations.map(({ id }) => id));
-  return requests.some(({ id }) => active.has(id));
+  const status = statusOf(object);
+  return requests.some((request) => findRequested(status, request) !== undefined);
 }

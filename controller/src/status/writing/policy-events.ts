@@ -47,11 +47,11 @@ export function recordPolicyEvents(
   const [acknowledgement] = acknowledged;
   if (acknowledgement !== undefined) {
     const more = acknowledged.length > 1 ? `, together with ${acknowledged.length - 1} more` : '';
-    const { violation, reason } = acknowledgement;
+    const { violation, reason, harmless } = acknowledgement;
     record(
       'Normal',
       'ViolationAcknowledged',
-      `Violation ${violation.id} (${violation.executablePath}) was acknowledged${more}. The reason given is: ${reason}`,
+      `Violation ${violation.id} (${violation.executablePath}) was acknowledged${harmless ? ' as harmless' : ''}${more}. The reason given is: ${reason}`,
     );
   }
   const [unknown] = unknownRequests;
@@ -131,7 +131,7 @@ function subjectOf({ metadata: { name, namespace, uid } }: KubeObject): EventSub
 /** Converts an acknowledged violation to the event that is exported to the OpenTelemetry collector. */
 export function toAcknowledgedEvent(
   { metadata }: KubeObject,
-  { violation, reason, acknowledgedBy }: AcknowledgedViolation,
+  { violation, reason, acknowledgedBy, harmless }: AcknowledgedViolation,
 ): ExportedEvent {
   const attributes: Writable<ExportedEvent['attributes']> = {
     id: violation.id,
@@ -144,6 +144,7 @@ export function toAcknowledgedEvent(
     }),
   };
   if (acknowledgedBy !== undefined) attributes['acknowledgedBy'] = acknowledgedBy;
+  if (harmless) attributes['harmless'] = true;
   return {
     name: 'policy_violation_acknowledged',
     severity: 'INFO',

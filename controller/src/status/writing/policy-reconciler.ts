@@ -6,7 +6,7 @@ import { listedExclusion, omitsExcludedNodes } from '@runtime-enforcer/api/statu
 import { digestWithRoles, toRevision } from '@runtime-enforcer/api/policy/policy-digest';
 import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { StateOnNode } from '@runtime-enforcer/api/status/nodes/node-status';
-import { authorAnnotation } from '../merging/acknowledgement.ts';
+import { authorAnnotation, harmlessAnnotation } from '../merging/acknowledgement.ts';
 import { matchUsers } from '../merging/exec-sessions.ts';
 import { addLosses, toLoss } from '@runtime-enforcer/api/status/violations/lost-evidence';
 import { toPodNodes } from '@runtime-enforcer/api/status/nodes/pod-nodes';
@@ -409,7 +409,7 @@ async function removeRequests(client: ApiClient, policy: KnownPolicy, signal: Ab
   const { namespace, name, uid } = policy.object.metadata;
   const annotations = Object.fromEntries(
     policy.requests
-      .flatMap(({ annotation }) => [annotation, authorAnnotation(annotation)])
+      .flatMap(({ annotation }) => [annotation, authorAnnotation(annotation), harmlessAnnotation(annotation)])
       .map((key) => [key, null]),
   );
   // If the policy was deleted meanwhile, or deleted and created again, there is nothing to remove.

@@ -242,9 +242,11 @@ function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: Previe
       const words =
         first?.source === 'learning'
           ? ['proposal', 'review', first.proposal]
-          : ['violations', '--workload', operand];
+          : ['violations', '--workload', operand, ...(first?.isAcknowledged ? ['--acknowledged'] : [])];
       const commands = [plugin`${words} -n ${workload.namespace}`];
-      return [{ text: 'To see what was recorded for each workload:', commands }];
+      const text =
+        'If a violation was no attack, "policy ack --harmless --id ID" ends the suspicion. To see what was recorded for each workload:';
+      return [{ text, commands }];
     }
     case 'file': {
       const text =

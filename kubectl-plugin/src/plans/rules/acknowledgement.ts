@@ -1,4 +1,7 @@
-import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
+import {
+  ACKNOWLEDGE_ANNOTATION_PREFIX,
+  HARMLESS_ANNOTATION_PREFIX,
+} from '@runtime-enforcer/api/resources/api-names';
 import { MAX_MESSAGE_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -19,15 +22,32 @@ export interface Acknowledgement {
   readonly policy: KubeObject;
   readonly place: ObjectRef;
   readonly records: readonly ViolationRecord[];
+  /** Whether the user also declares that these violations were not an attack. */
+  readonly isHarmless: boolean;
 }
 
-/** Selects active violations by their ids or by a filter. Throws a PluginError for an unknown id. */
+const HARMLESS_EFFECT =
+  'A harmless violation does not count as a suspected attack, and does not keep its workload in monitor mode. Its exec is still not allowed, so protect mode denies that exec. If the exec occurs again, the suspicion returns.';
+
+/** Returns the violations that can be acknowledged. A violation can be declared harmless after its acknowledgement too. */
+export function listSelectable(
+  policy: KubeObject,
+  { isHarmless }: Pick<Acknowledgement, 'isHarmless'>,
+): readonly ViolationRecord[] {
+  const { violations, acknowledgedViolations } = policyStatusOf(policy);
+  return isHarmless
+    ? [...violations, ...acknowledgedViolations.map(({ violation }) => violation)]
+    : violations;
+}
+
+/** Selects violations by their ids or by a filter. Throws a PluginError for an unknown id. */
 export function selectViolations(
   policy: KubeObject,
   wanted: readonly number[] | ((record: ViolationRecord) => boolean),
+  { isHarmless = false } = {},
 ): Acknowledgement {
   const place = { namespace: policy.metadata.namespace ?? '', name: policy.metadata.name };
-  const { violations } = policyStatusOf(policy);
+  const violations = listSelectable(policy, { isHarmless });
   const findViolation = (id: number): ViolationRecord => {
     const violation = violations.find((each) => each.id === id);
     if (violation !== undefined) return violation;
@@ -35,7 +55,7 @@ export function selectViolations(
     throw new PluginError(`violation id ${id} not found in status.violations`, remedy);
   };
   const records = typeof wanted === 'function' ? violations.filter(wanted) : wanted.map(findViolation);
-  return { policy, place, records };
+  return { policy, place, records, isHarmless };
 }
 
 /**
@@ -49,10 +69,12 @@ export function planAcknowledgements(
   now: Date,
 ): Plan {
   const reason = parseReason(given);
-  const waits = targets.map(({ policy, place, records }) => ({
+  const waits = targets.map(({ policy, place, records, isHarmless }) => ({
     async check() {
-      const { violations } = policyStatusOf(await getObject(connection.client, POLICIES, place));
-      if (!violations.some(({ id }) => records.some((each) => each.id === id))) return { done: [] };
+      const status = policyStatusOf(await getObject(connection.client, POLICIES, place));
+      const undeclared = isHarmless ? status.acknowledgedViolations.filter(({ harmless }) => !harmless) : [];
+      const open = [...status.violations, ...undeclared.map(({ violation }) => violation)];
+      if (!open.some(({ id }) => records.some((each) => each.id === id))) return { done: [] };
       const pending = `the controller has not acknowledged the violations of ${describePolicy(policy)} yet`;
       return { pending, timeout: createControllerTimeout(pending) };
     },
@@ -61,6 +83,7 @@ export function planAcknowledgements(
   const notes = targets.flatMap(({ policy, records }) =>
     describeAcknowledgementEffect(policy, records, now.getTime()),
   );
+  if (targets.some(({ isHarmless }) => isHarmless)) notes.push(HARMLESS_EFFECT);
   return {
     notes,
     steps: [...writes, { would: ['Dry-run completed; no changes were persisted.'] }, ...waits],
@@ -69,23 +92,27 @@ export function planAcknowledgements(
 
 function annotate(
   connection: Connection,
-  { policy: current, place, records }: Acknowledgement,
+  { policy: current, place, records, isHarmless }: Acknowledgement,
   reason: string,
 ): PlanStep {
   const { update } = objectAt({ ...connection, ...place }, POLICIES, place.name);
   const title = describePolicy(current);
-  const keyOf = ({ id }: ViolationRecord) => `${ACKNOWLEDGE_ANNOTATION_PREFIX}${id}`;
+  const annotationsFor = ({ id }: ViolationRecord): [key: string, value: string][] => {
+    const request: [string, string] = [`${ACKNOWLEDGE_ANNOTATION_PREFIX}${id}`, reason];
+    return isHarmless ? [request, [`${HARMLESS_ANNOTATION_PREFIX}${id}`, 'true']] : [request];
+  };
+  const wanted = records.flatMap(annotationsFor);
   const change = (policy: KubeObject): KubeObject | undefined => {
     const { metadata } = policy;
     const { annotations = {} } = metadata;
-    if (records.every((record) => annotations[keyOf(record)] === reason)) return undefined;
-    const added = Object.fromEntries(records.map((record) => [keyOf(record), reason]));
+    if (wanted.every(([key, value]) => annotations[key] === value)) return undefined;
+    const added = Object.fromEntries(wanted);
     return { ...policy, metadata: { ...metadata, annotations: { ...annotations, ...added } } };
   };
   if (change(current) === undefined) return saying(`No changes required for ${title}.`);
-  const what = `violation${records.length > 1 ? 's' : ''} ${records.map(({ id }) => id).join(', ')} for ${title}`;
+  const what = `violation${records.length > 1 ? 's' : ''} ${records.map(({ id }) => id).join(', ')}${isHarmless ? ' as harmless' : ''} for ${title}`;
   const details = records.flatMap((record) => [
-    `annotation: ${keyOf(record)}: ${reason}`,
+    ...annotationsFor(record).map(([key, value]) => `annotation: ${key}: ${value}`),
     `executable: ${record.executablePath}, container: ${record.containerName}, pod: ${record.podName}`,
   ]);
   return {

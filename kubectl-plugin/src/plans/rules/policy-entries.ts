@@ -236,10 +236,8 @@ function describeOmission(step: StoredAdvice, omission: Omission): Prose {
   const text = ` was left out, because ${OMISSIONS[omission]}`;
   const all = omission === 'intrusion' ? step.policies.flatMap(recordsOf) : undefined;
   const cause = all && findCoveredAttack({ ...step, all });
-  if (cause !== undefined) {
-    const ending = describeLastingSuspicion(step, cause);
-    return prose`${text}: ${describeAttack(cause)}${ending === undefined ? '' : prose`. ${ending}`}`;
-  }
+  if (cause !== undefined)
+    return prose`${text}: ${describeAttack(cause)}. ${describeLastingSuspicion(step, cause)}`;
   // Each shell command that was left out is listed at the end of the output, with the command that allows it.
   if (step.entry !== undefined) return text;
   const attack = `This may be an attack in ${nameWorkload(step)}`;

@@ -1,9 +1,10 @@
 // Lists the shell commands that `policy allow --from-violations -A` has left out, each with its reason. If a narrow
 // rule can allow a shell command, the list also has the command that adds the rule.
 import { type Prose, prose } from '../../base/prose.ts';
-import type { Command } from '../../base/command.ts';
+import { type Command, plugin } from '../../base/command.ts';
 import { type Advice, advise, type AdvisedExec } from '../../advice/adviser.ts';
 import type { BulkException, LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
+import { findDeclarable } from '../../advice/suspected-attacks.ts';
 import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
@@ -12,7 +13,7 @@ import { indentLine, type Line, type Message, toCommandLine } from '../../base/l
 import type { Note } from '../../base/terminal.ts';
 import { BULK_REASON } from '../../forecast/bulk-exceptions.ts';
 import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from '../advice/shell-suggestions.ts';
-import { settingsCommand } from '../advice/violation-remedies.ts';
+import { policyOperand, settingsCommand } from '../advice/violation-remedies.ts';
 import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
 import { refOfRecord } from '../../model/namespace.ts';
 
@@ -79,19 +80,24 @@ function describeCause({ intrusion }: BulkException, { cause }: LeftEntry): stri
 }
 
 /**
- * Explains why a suspected attack still holds shell commands back although `violations` does not list it, and how to
- * end that. Returns undefined if the attack is listed. The command is only quoted, so that nobody pastes it unread.
+ * Explains why a suspected attack holds shell commands back, and how to end that. The command is only quoted, so that
+ * nobody pastes it unread.
  */
-export function describeLastingSuspicion(step: Advice, attack: AdvisedExec): Prose | undefined {
-  const { policy, policies, nowMs } = step;
-  if (policies.some(({ status }) => status?.violations.some((each) => each === attack))) return undefined;
-  const source = attack.isLearned ? 'is known only from learning' : 'was acknowledged';
-  const why = `The suspected attack ${source}, so "violations" and "workloads" do not count it. Neither an acknowledgement nor a new image ends the suspicion, because the workload may still be vulnerable. If it was an attack, check each shell command, and allow it separately.`;
+export function describeLastingSuspicion({ policy, policies, nowMs }: Advice, attack: AdvisedExec): Prose {
+  const why =
+    'Neither an ordinary acknowledgement nor a new image ends the suspicion, because the workload may still be vulnerable. If it was an attack, check each shell command, and allow it separately.';
+  const declarable = findDeclarable(attack, { policy, policies });
+  if (declarable !== undefined) {
+    const { holder, violation } = declarable;
+    const command = plugin`policy ack ${policyOperand(holder)} --harmless --id ${String(violation.id)} -n ${policy.metadata.namespace}`;
+    return prose`${why} If it was no attack, end the suspicion with "${command.short()}"`;
+  }
+  const unlisted = `This policy has no violation for the suspected attack, which is known from ${attack.isLearned ? 'learning' : 'another policy'}. ${why}`;
   const [advice] = advise({ policy, policies, nowMs }, [attack]);
   const option = advice?.options.find(({ kind }) => kind !== 'record');
-  if (option === undefined) return why;
+  if (option === undefined) return unlisted;
   const command = settingsCommand(policy, attack.containerName, option.settings, advice?.scope);
-  return prose`${why} If it was no attack, allow it and so end the suspicion with "${command.short()}"`;
+  return prose`${unlisted} If it was no attack, allow it and so end the suspicion with "${command.short()}"`;
 }
 
 export function describeAttack(exec: AdvisedExec): string {

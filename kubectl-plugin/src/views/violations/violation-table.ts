@@ -16,6 +16,7 @@ export interface ViolationRow extends PolicyViolation {
   /** The reason given in the acknowledgement. */
   readonly reason?: string;
   readonly acknowledgedBy?: string | undefined;
+  readonly harmless?: boolean | undefined;
   /** The name of another policy that denied the exec, if the listed policy only reported it. */
   readonly deniedBy?: string;
   /** If the row stands for several violations of one shell command, the number of that command's different values. */
@@ -73,6 +74,10 @@ export function violationColumns(
       overflow: 'verbatim',
       cell: (row) => row.acknowledgedBy ?? '-',
     }),
+    ...only(
+      rows.some(({ harmless }) => harmless),
+      { title: 'HARMLESS', cell: ({ harmless }) => (harmless ? 'yes' : 'no') },
+    ),
     ...only(hasUsers, {
       title: 'LIKELY USER',
       overflow: 'verbatim',

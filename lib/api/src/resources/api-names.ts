@@ -55,6 +55,11 @@ export const ACKNOWLEDGE_ANNOTATION_PREFIX = `${GROUP}/acknowledge-`;
  * ID follows the prefix.
  */
 export const ACKNOWLEDGED_BY_ANNOTATION_PREFIX = `${GROUP}/acknowledged-by-`;
+/**
+ * Prefix of the policy annotation that declares a violation harmless. The violation's ID follows, and the value is
+ * `true`. It takes effect only together with the annotation that acknowledges that violation.
+ */
+export const HARMLESS_ANNOTATION_PREFIX = `${GROUP}/harmless-`;
 /** Policy annotation, set at admission: the user, time and generation of the last change of the spec, as JSON. */
 export const CHANGED_BY_ANNOTATION = `${GROUP}/changed-by`;
 

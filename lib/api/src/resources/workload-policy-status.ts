@@ -110,6 +110,8 @@ const acknowledgedViolation = object(
   {
     /** The user who acknowledged the violation. It is absent if the admission webhook was unavailable at the time. */
     acknowledgedBy: text({ max: MAX_USER_CHARACTERS }),
+    /** True if the user declared that the violation was not an attack. */
+    harmless: flag,
   },
 );
 
