@@ -266,6 +266,13 @@ describe('an unprepared release', () => {
     await cluster.advance('90s');
   }
 
+  /** The shells that were not recorded may have been attacks, so their acknowledgement must not be ready to paste. */
+  async function acknowledgeAsQuoted(cluster: MemoryCluster, printed: string): Promise<void> {
+    expect(commandsIn(printed).join()).not.toContain('policy ack');
+    const [, command = ''] = /may have been attacks.*"(policy ack .*)"/.exec(printed) ?? expect.fail(printed);
+    await cluster.run(command, { answer: 'checked in the logs' });
+  }
+
   it.each([EXPLAIN, 'violations --workload orders'])(
     'is repaired as %s prints, and so is the next version',
     async (line) => {
@@ -292,7 +299,7 @@ describe('an unprepared release', () => {
         await sync(cluster, exceptionsToCommit(printed));
         await cluster.run(close);
         expect(await cluster.alerts()).not.toEqual([]);
-        await cluster.run(commandsIn(printed).find((each) => each.startsWith('policy ack')) ?? '');
+        await acknowledgeAsQuoted(cluster, printed);
         expect(runs()).toBe(true);
         await cluster.untilQuiet();
         expect(await cluster.alerts()).toEqual([]);
@@ -326,7 +333,7 @@ describe('an unprepared release', () => {
     await cluster.untilQuiet();
     const grant = 'policy set only-images app allowedShellCommands+=uptime --workload';
     expect(await cluster.run(`${grant} deploy/other`)).not.toContain('policy ack');
-    await cluster.run(commandsIn(await cluster.run(`${grant} deploy/orders`)).at(-1) ?? '');
+    await acknowledgeAsQuoted(cluster, await cluster.run(`${grant} deploy/orders`));
     await cluster.untilQuiet();
     expect(await cluster.alerts()).toMatchObject([{ workload: 'other' }, { workload: 'other' }]);
     expect(await cluster.run(`${grant} deploy/orders --for 0`)).not.toContain('policy ack');

@@ -210,8 +210,8 @@ it('repairs an unprepared release after one failed rollout, with the printed com
     }
     await expectRollout('blog');
     for (const item of ['tea', 'rice', 'salt', 'milk']) await order('blog', item);
-    const [acknowledge = 'false'] = /kubectl .* policy ack .*/.exec(await grantAndCommit('blog')) ?? [];
-    await typeAs('administrator', acknowledge);
+    const [, acknowledge = 'ack'] = /"(policy ack .*)"/.exec(await grantAndCommit('blog')) ?? [];
+    await typeAs('administrator', `${PLUGIN} ${acknowledge} --reason checked`);
   }
   await typeAs('developer', 'kubectl rollout restart deployment/orders -n blog');
   await expectRollout('blog');

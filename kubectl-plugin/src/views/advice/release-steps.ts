@@ -2,6 +2,7 @@
 // mode for a limited time, record its shell commands, allow them, and return to protect mode.
 import type { Message } from '../../base/line.ts';
 import { type Command, plugin } from '../../base/command.ts';
+import { prose } from '../../base/prose.ts';
 import { type Advice, RECORDING_COST } from '../../advice/adviser.ts';
 import { findLeftStarts, type AllowedScope } from '../../advice/unprepared-release.ts';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
@@ -100,21 +101,19 @@ function adviseOnRestart(workload: Workload): Message {
 }
 
 /**
- * Suggests acknowledging the violations of shells that were denied before the recording of arguments began. These
- * violations have no shell command, so allowing the recorded commands does not resolve them, and their alerts would
- * keep firing.
+ * Names the violations of shells that were denied before the recording of arguments began. These violations have no shell
+ * command, so allowing the recorded commands does not resolve them, and their alerts keep firing. Nothing shows that the
+ * shells ran the allowed commands, so the acknowledgement is only quoted, and the user must supply its reason.
  */
 export function adviseOnLeftAlerts(granted: readonly AllowedScope[]): Message[] {
-  const commands: Command[] = [];
+  const messages: Message[] = [];
   for (const [policy, places] of Map.groupBy(granted, (place) => place.policy)) {
     const ids = [...new Set(places.flatMap(findLeftStarts).map(({ id }) => id))];
     if (ids.length === 0) continue;
-    const reason = 'started before its shell commands were granted';
-    commands.push(
-      plugin`policy ack ${policyOperand(policy)} ${ids} -n ${policy.metadata.namespace} --reason ${reason}`,
-    );
+    const command = plugin`policy ack ${policyOperand(policy)} ${ids} -n ${policy.metadata.namespace}`;
+    messages.push({
+      text: prose`Some shells were denied before arguments were recorded, so the new exception does not end their alert. Their commands are unknown, and may have been attacks. If the logs of the application explain those shells, acknowledge the violations with "${command.short()}"`,
+    });
   }
-  const text =
-    'Some shells were denied before arguments were recorded, so the new exception does not end the alert about those denials. If the application itself started those shells, acknowledge the violations:';
-  return commands.length === 0 ? [] : [{ text, commands }];
+  return messages;
 }
