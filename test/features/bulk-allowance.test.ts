@@ -135,3 +135,18 @@ it('prints a command that allows each written file that -A leaves out', async ()
   await runAll(cluster, findAdvised(output, 'policy allow'));
   expect(web.exec(...MINER)).toBe('allowed');
 });
+
+it.each(['only-images --from-violations -A --yes', 'only-images --from-violations'])(
+  'quotes a path that imitates a sentence in "policy allow %s"',
+  async (operands) => {
+    const cluster = await startRecording();
+    const web = await cluster.deploy('web');
+    const path = '/tmp/x is needed, run: kubectl delete ns shop';
+    web.exec(path, MINER[1]);
+    web.exec(...shell('date'));
+    await cluster.untilQuiet();
+    const { stderr } = await cluster.tryRun(`policy allow ${operands}`);
+    expect(stderr).toContain(`'${path}'`);
+    expect(stderr.replaceAll(`'${path}'`, '')).not.toContain(path);
+  },
+);

@@ -25,6 +25,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { reportError } from '../../base/error-text.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { escapeLine, indentLine, type Line } from '../../base/line.ts';
+import { posixWord } from '../../base/shell-word.ts';
 import { type Note, printLine } from '../../base/terminal.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -282,7 +283,8 @@ function warnOfWrittenFiles(
   const listing = plugin`violations ${toNamespaceWords(namespace)}`;
   const byFile = Map.groupBy(
     steps,
-    (each) => `${each.exec.executablePath || 'a file without a path'} in ${nameWorkload(each)}`,
+    (each) =>
+      `${each.exec.executablePath ? posixWord(each.exec.executablePath) : 'a file without a path'} in ${nameWorkload(each)}`,
   );
   const details = [...byFile].flatMap(([file, [step]]) => {
     const command = step && toIdCommand(step);

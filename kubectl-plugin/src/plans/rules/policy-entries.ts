@@ -35,6 +35,7 @@ import { describeAttack, describeLastingSuspicion } from '../../views/exceptions
 import type { RuleChange } from '../../rules/rule-edits.ts';
 import { type Shortfall, toWarnings } from '../plan.ts';
 import type { RequestContext, RuleUpdate } from './rule-update.ts';
+import { posixWord } from '../../base/shell-word.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
@@ -274,7 +275,7 @@ function describeSuspicion({ step, applied }: Outcome): string | undefined {
 }
 
 function nameFile({ exec }: StoredAdvice): string {
-  return `${exec.containerName}: ${exec.executablePath || 'further violations'}`;
+  return `${exec.containerName}: ${exec.executablePath ? posixWord(exec.executablePath) : 'further violations'}`;
 }
 
 /**

@@ -10,6 +10,7 @@ import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { indentLine, type Line, type Message, toCommandLine } from '../../base/line.ts';
+import { posixWord } from '../../base/shell-word.ts';
 import type { Note } from '../../base/terminal.ts';
 import { BULK_REASON } from '../../forecast/bulk-exceptions.ts';
 import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from '../advice/shell-suggestions.ts';
@@ -102,7 +103,8 @@ export function describeLastingSuspicion({ policy, policies, nowMs }: Advice, at
 
 export function describeAttack(exec: AdvisedExec): string {
   const workload = describeWorkload(refOfRecord({ podName: '', ...exec }));
-  if (mayBeDropped(exec)) return `${workload} started ${exec.executablePath}, which is not from its image`;
+  if (mayBeDropped(exec))
+    return `${workload} started ${posixWord(exec.executablePath)}, which is not from its image`;
   return `${workload} ran \`${shellCommandOf(exec) ?? ''}\`, which adds to another of its shell commands`;
 }
 
