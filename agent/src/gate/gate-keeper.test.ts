@@ -12,6 +12,7 @@ import { GateFiles } from './gate-files.ts';
 import { GateKeeper } from './gate-keeper.ts';
 
 const KEY = 'shop/web';
+const OTHER: GatedPolicy = { namespace: 'shop', name: 'other', mode: 'protect', spec: undefined, roles: [] };
 
 function toGated(changes: object): GatedPolicy {
   const metadata = { namespace: 'shop', name: 'web' };
@@ -33,7 +34,8 @@ async function startKeeper(first: object) {
     *listPolicies(keys) {
       yield;
       listings.push(keys === undefined ? 'all' : [...keys].join());
-      return keys?.has(KEY) === false ? [] : [policy];
+      if (keys === undefined) return [policy, OTHER];
+      return keys.has(KEY) ? [policy] : [];
     },
     isEnforced: () => false,
     isOverridden: () => false,
@@ -49,20 +51,28 @@ async function startKeeper(first: object) {
   handlers.connected?.();
   const list = () => readFile(join(root, 'var/lib/runtime-enforcer/gate/list'), 'utf8');
   await expect.poll(list).toContain('own shop web main * wait');
-  const edit = (changes: object): void => {
-    policy = toGated(changes);
+  const edit = (changes: object, roles: GatedPolicy['roles'] = []): void => {
+    policy = { ...toGated(changes), roles };
     keeper.onChange(KEY);
   };
   return { edit, list, listings };
 }
 
-it('computes the whole list for a change of the mode, but not for an edit of an allow-list', async () => {
+it('asks only for the edited policy, whether or not the edit changes the list', async () => {
   const { edit, list, listings } = await startKeeper({});
   edit(policySpec('/bin/server', '/bin/backup'));
   await expect.poll(() => listings).toContain(KEY);
   edit({ mode: 'monitor' });
   await expect.poll(list).toContain('own shop web main * pass');
-  expect(listings).toEqual(['all', KEY, KEY, 'all']);
+  expect(listings).toEqual(['all', KEY, KEY]);
+  expect(await list()).toContain('own shop other * * wait');
+});
+
+it('asks for all policies after a change of a policy that can displace another one', async () => {
+  const { edit, list, listings } = await startKeeper({});
+  edit({}, ['namespaceWide']);
+  await expect.poll(list).toContain('namespace shop * main * wait');
+  expect(listings).toEqual(['all', KEY, 'all']);
 });
 
 it('lists an exception that ends by itself, and then computes the whole list each time', async () => {

@@ -4,7 +4,7 @@
 import { hash } from 'node:crypto';
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { listExemptNamespaces } from '@runtime-enforcer/api/policy/gate-exemptions';
-import { changesWithTime, formatGateList, type GatedPolicy, keepsGateRules } from './gate-list.ts';
+import { changesWithTime, formatGateList, type GatedPolicy, hasSameGateRules } from './gate-list.ts';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -24,6 +24,9 @@ const REFRESH_MS = 60_000;
 const STEADY_MS = 60_000;
 /** Kubernetes appends this many random characters to the name of a DaemonSet's pod. */
 const POD_SUFFIX_CHARACTERS = 5;
+
+/** Whose rules in the list a set of changes can affect. */
+type Reach = 'nothing' | 'changed policies' | 'any policy';
 
 interface GateKeeperParts {
   readonly files: GateFiles;
@@ -140,7 +143,9 @@ export class GateKeeper {
     this.#listed = undefined;
     this.#changes = new Set();
     await files.setOverridden(isOverridden());
-    if (listed !== undefined && files.hasList() && (await runInSlices(this.#absorb(changes, listed)))) {
+    const isCurrent = listed !== undefined && files.hasList();
+    const reach = isCurrent ? await runInSlices(this.#absorb(changes, listed)) : 'any policy';
+    if (reach === 'nothing') {
       this.#listed = listed;
       return;
     }
@@ -148,7 +153,8 @@ export class GateKeeper {
     if (this.#isRuntimeRobust === undefined) return;
     if (!files.hasList()) await beforeFirstList?.(this.#stopped.signal);
     if (this.#stopped.signal.aborted) return;
-    const policies = await runInSlices(listPolicies());
+    const known = reach === 'changed policies' ? listed : undefined;
+    const policies = known?.values().toArray() ?? (await runInSlices(listPolicies()));
     if (policies === undefined) return;
     const ownNamespace = ownPod?.namespace ?? 'kube-system';
     const settings = {
@@ -165,24 +171,31 @@ export class GateKeeper {
     // If the disk is full, the old list stays. It is right about all policies except the edited ones.
     if (digest !== this.#listDigest) await files.writeList(text);
     this.#listDigest = digest;
-    if (!policies.some(changesWithTime))
+    if (known !== undefined) this.#listed = known;
+    else if (!policies.some(changesWithTime))
       this.#listed = new Map(policies.map((each) => [toPolicyKey(each), each]));
   }
 
   /**
-   * Returns true, and updates `listed`, if the changes leave the list as it is. Most edits do, and the whole list costs
-   * several times as much as such an edit.
+   * Replaces the changed policies in `listed`, and returns whose rules may differ now. Asking for all policies would cost
+   * several times as much as the edit or the pod that caused the change.
    */
-  *#absorb(changes: ReadonlySet<string | undefined>, listed: Map<string, GatedPolicy>): Steps<boolean> {
+  *#absorb(changes: ReadonlySet<string | undefined>, listed: Map<string, GatedPolicy>): Steps<Reach> {
     const keys = new Set(changes.values().filter((key) => key !== undefined));
     const policies = yield* this.#parts.listPolicies(keys);
-    if (policies?.length !== changes.size) return false;
+    if (policies?.length !== changes.size) return 'any policy';
+    let reach: Reach = 'nothing';
     for (const policy of policies) {
       const before = listed.get(toPolicyKey(policy));
-      if (before === undefined || !(yield* keepsGateRules(before, policy))) return false;
+      if (before === undefined || changesWithTime(policy)) return 'any policy';
+      if (!(yield* hasSameGateRules(before, policy))) {
+        // Only one policy of a namespace has each role, so another policy may have gained or lost that role.
+        if (before.roles.length > 0 || policy.roles.length > 0) return 'any policy';
+        reach = 'changed policies';
+      }
       listed.set(toPolicyKey(policy), policy);
     }
-    return true;
+    return reach;
   }
 }
 

@@ -80,7 +80,16 @@ interface RuleLimits {
   readonly maxRules: number;
 }
 
+/** The lines of one policy: those for the pods whose label names the policy, and those for its roles. */
+interface PolicyLines extends Pick<RuleLimits, 'maxRules'> {
+  readonly named: readonly string[];
+  readonly implicit: readonly string[];
+}
+
 const UNDECIDED: Rule = `${ANY} ${ANY} unknown`;
+
+/** The lines of the policies that do not change with time, so that a new list costs little more than its changes. */
+const formatted = new WeakMap<GatedPolicy, PolicyLines>();
 
 /** Returns the text of the list. Temporary exceptions that have ended by `nowMs` are left out. */
 export function* formatGateList(
@@ -106,9 +115,11 @@ export function changesWithTime({ spec }: GatedPolicy): boolean {
   );
 }
 
-/** Whether an edit leaves the policy's rules in the list as they are, now and later. An edit of an allow-list does. */
-export function* keepsGateRules(before: GatedPolicy, after: GatedPolicy): Steps<boolean> {
-  if (changesWithTime(before) || changesWithTime(after)) return false;
+/**
+ * Whether an edit leaves the policy's rules in the list as they are, as an edit of an allow-list does. Neither version
+ * may change with time.
+ */
+export function* hasSameGateRules(before: GatedPolicy, after: GatedPolicy): Steps<boolean> {
   const limits = { nowMs: AFTER_ALL_ENDS, maxRules: MAX_RULES.ofPolicy };
   const format = (policy: GatedPolicy) => formatNamespace(policy.namespace, [policy], limits);
   return (yield* format(before)) === (yield* format(after));
@@ -165,19 +176,36 @@ function* formatNamespace(
 ): Steps<string> {
   let named: string[] = [];
   const implicit: string[] = [];
+  yield;
   for (const policy of policies) {
-    const rules = yield* listRules(policy, limits);
-    // A label that names a policy for all pods has no effect, so the namespace's default policy still applies.
-    const isNameable = policy.roles.every((role) => role === 'namespaceDefault');
-    // Every policy gets a rule with its name, so that the gate can tell its label from one that names no known policy.
-    const byLabel = isNameable && rules.length > 0 ? rules : [`${NO_CONTAINER} ${ANY} pass`];
-    named.push(...byLabel.map((rule) => `own ${namespace} ${policy.name} ${rule}`));
-    for (const role of isNameable ? policy.roles : policy.roles.filter((each) => each !== 'namespaceDefault'))
-      implicit.push(...rules.map((rule) => `${ROLE_WORDS[role]} ${namespace} ${ANY} ${rule}`));
+    let lines = formatted.get(policy);
+    if (lines?.maxRules !== limits.maxRules) {
+      lines = yield* formatPolicy(policy, limits);
+      if (!changesWithTime(policy)) formatted.set(policy, lines);
+    }
+    named.push(...lines.named);
+    implicit.push(...lines.implicit);
   }
   if (named.length > MAX_RULES.ofNamespace) named = [`own ${namespace} ${ANY} ${UNDECIDED}`];
   // The default policy's rules come last, because it applies only to containers that the named policy does not restrict.
   return [...named, ...implicit].join('\n');
+}
+
+function* formatPolicy(policy: GatedPolicy, limits: RuleLimits): Steps<PolicyLines> {
+  const { namespace, name, roles } = policy;
+  const rules = yield* listRules(policy, limits);
+  // A label that names a policy for all pods has no effect, so the namespace's default policy still applies.
+  const isNameable = roles.every((role) => role === 'namespaceDefault');
+  // Every policy gets a rule with its name, so that the gate can tell its label from one that names no known policy.
+  const byLabel = isNameable && rules.length > 0 ? rules : [`${NO_CONTAINER} ${ANY} pass`];
+  const implicit: string[] = [];
+  for (const role of isNameable ? roles : roles.filter((each) => each !== 'namespaceDefault'))
+    implicit.push(...rules.map((rule) => `${ROLE_WORDS[role]} ${namespace} ${ANY} ${rule}`));
+  return {
+    named: byLabel.map((rule) => `own ${namespace} ${name} ${rule}`),
+    implicit,
+    maxRules: limits.maxRules,
+  };
 }
 
 /** Returns the rules for the containers that a policy restricts. */
