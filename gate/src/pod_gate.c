@@ -18,6 +18,9 @@
 // If no next gate can come, the node has no agent during that wait. So the gate waits only as long as the
 // agent usually takes to notice an uninstallation.
 #define SHORT_LEAVING_LIMIT_S 10
+// How often the connected gate looks after its file on the host, and renews its state file. The agent takes a
+// state file that is ten seconds old for that of a disconnected gate.
+#define MAINTENANCE_INTERVAL_S 5
 #define POLL_US 100000
 // A registration holds up the node's pods for a moment. So after a failed one, the gate waits before it tries
 // again.
@@ -44,9 +47,16 @@ static struct list maintain(void)
 
 static bool tick(int queue, const struct plugin *plugin)
 {
+	// The gate reads its files again for each container, so no decision depends on this work.
+	static long next_maintenance_s;
+	bool is_leaving = file_exists(leaving_file);
+	long now_s = seconds_since_boot();
+	if (!is_leaving && now_s < next_maintenance_s)
+		return false;
+	next_maintenance_s = now_s + MAINTENANCE_INTERVAL_S;
 	struct list list = maintain();
 	record_state(false, find_opening(&list));
-	return file_exists(leaving_file) && (pass_connection(queue, plugin) || list.state == LIST_MISSING);
+	return is_leaving && (pass_connection(queue, plugin) || list.state == LIST_MISSING);
 }
 
 // Waits in the queue until the connected gate leaves or dies, or until this gate is asked to leave.

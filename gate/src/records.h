@@ -8,7 +8,7 @@
 void record_passed(const struct container *container, const char *reason);
 
 // Records that a gate is connected, and why it is open. `opening` is NULL if the gate is closed. Call it
-// every second.
+// at least every five seconds.
 void record_state(bool is_launched, const char *opening);
 
 // Records whether the file on the host is "installed", "failed" or "off". `error` says why it has failed, or

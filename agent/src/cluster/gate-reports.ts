@@ -31,7 +31,7 @@ const LAST_WRITE_MS = 100;
 const MAX_RECORD_BYTES = 2 * 1024 * 1024;
 /** The queue of Events holds 1,000, and must keep room for the Events of violations. */
 const EVENTS_AT_ONCE = 20;
-/** A connected gate renews its file `state` every second. */
+/** A connected gate renews its file `state` at least every five seconds. */
 const STATE_STALE_MS = 10_000;
 
 /** Why the gate lets a container start, by the word in its record. */
