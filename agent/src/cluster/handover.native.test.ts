@@ -111,8 +111,12 @@ async function freePort(): Promise<number> {
   return typeof address === 'object' && address !== null ? address.port : 0;
 }
 
-async function startAgent(pod: string, env: Readonly<Record<string, string>> = {}): Promise<Agent> {
-  const [health, metrics] = [await freePort(), await freePort()];
+async function startAgent(
+  pod: string,
+  env: Readonly<Record<string, string>> = {},
+  metricsPort?: number,
+): Promise<Agent> {
+  const [health, metrics] = [await freePort(), metricsPort ?? (await freePort())];
   const flags = {
     kubeconfig: join(directory, 'kubeconfig'),
     'grpc-mtls-enabled': 'false',
@@ -242,6 +246,22 @@ it(
     await expect(access(join(directory, 'overlap'))).rejects.toThrow();
   },
 );
+
+it('serves its metrics while its start hangs', { timeout: TEST_MS }, async () => {
+  await writeFile(join(directory, 'hang-first'), '');
+  const agent = await startAgent('first');
+  await expect.poll(() => agent.metrics(), POLL).toMatch(/^200 /);
+  expect(await agent.probe('/readyz')).toContain('the agent is starting');
+});
+
+it('exits without becoming ready if the port of its metrics is taken', { timeout: TEST_MS }, async () => {
+  const port = await freePort();
+  await using other = createServer().listen(port, '127.0.0.1');
+  await once(other, 'listening');
+  const agent = await startAgent('first', {}, port);
+  expect(await once(agent.child, 'close')).toEqual([1, null]);
+  expect(agent.log()).not.toContain('agent is ready');
+});
 
 describe('when an upgrade fails', { timeout: TEST_MS }, () => {
   const BARRED = 'runtime_enforcer_barred_agent_info{barred_pod="enforcer/new"} 1';

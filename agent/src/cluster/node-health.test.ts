@@ -36,6 +36,16 @@ it('lists all current reasons for not being ready', () => {
   expect(health.live()).toEqual([]);
 });
 
+it('is not ready until its servers listen, although it answers the runtime', () => {
+  const health = createNodeHealth();
+  const node = { synchronized: true, attached: true, notCalled: undefined };
+  const policies = { waitingFor: () => undefined, unfetched: () => [] };
+  Object.assign(health.subjects, { node, policies, isReportingPending: true });
+  expect(health.ready()).toEqual(['the servers of the agent are starting']);
+  health.subjects.isReportingPending = false;
+  expect(health.ready()).toEqual([]);
+});
+
 describe('an agent that has handed its node over', () => {
   const STANDBY = 'another agent enforces on this node';
   const NOT_CONNECTED = ['waiting for NRI synchronization to complete'];

@@ -20,6 +20,11 @@ export interface HealthSubjects {
    * fails with this message.
    */
   released?: string | undefined;
+  /**
+   * True until the metrics endpoint and the gRPC server listen. An agent that is about to exit because a port is taken
+   * must not be ready, or a rollout would continue on the next node.
+   */
+  isReportingPending?: boolean;
   node?: Pick<NodeAgent, 'synchronized' | 'attached' | 'notCalled'> | undefined;
   policies?: { waitingFor(): string | undefined; unfetched(): readonly string[] } | undefined;
   /**
@@ -67,7 +72,7 @@ export function createNodeHealth(): NodeHealth {
   let kept: { spentMs: number; countedAtMs: number; stop(): void } | undefined;
 
   const findProblems = (): string[] => {
-    const { standby, released, node, policies } = subjects;
+    const { standby, released, node, policies, isReportingPending } = subjects;
     if (standby !== undefined) return [standby];
     if (released !== undefined) return [released];
     const problems: string[] = [];
@@ -77,6 +82,8 @@ export function createNodeHealth(): NodeHealth {
       problems.push(`waiting for WorkloadPolicy synchronization to complete: ${waiting}`);
     if (node?.attached === false) problems.push(NOT_ATTACHED);
     if (node?.notCalled !== undefined) problems.push(node.notCalled);
+    if (problems.length === 0 && isReportingPending === true)
+      problems.push('the servers of the agent are starting');
     return problems;
   };
 

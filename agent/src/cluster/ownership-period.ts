@@ -4,9 +4,7 @@
 import { randomUUID } from 'node:crypto';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
-import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import type { LogExport } from '@runtime-enforcer/telemetry/log-export';
 import type { ClusterOptions } from '../options/cluster-options.ts';
 import type { GateFiles } from '../gate/gate-files.ts';
 import { startStatusSocket, type RunContext } from '../node/run-context.ts';
@@ -15,6 +13,7 @@ import { openLogStore } from '../violations/log/log-store.ts';
 import type { SupportedNode } from '../node/kernel-side.ts';
 import { describeRelease, waitForReleaseFile, type ReleaseFile } from '../node/release-file.ts';
 import { PolicyStateMap } from '../policies/policy-state.ts';
+import type { ObserverServer, ObserverSources } from '../server/observer-server.ts';
 import { LineFile } from '../violations/line-file.ts';
 import { parseNodeViolation, type NodeViolation } from '../violations/node-violation.ts';
 import { ViolationExporter } from '../violations/violation-export.ts';
@@ -22,7 +21,7 @@ import { toViolationLine } from '../violations/violation-file.ts';
 import { type ClusterAgent, createClusterAgent } from './cluster-agent.ts';
 import type { HealthSubjects } from './node-health.ts';
 import type { OwnerPeriod } from './ownership-term.ts';
-import { serveObservers } from './serve-observers.ts';
+import type { Reporting } from './reporting.ts';
 import type { Succession } from './succession.ts';
 
 /**
@@ -48,9 +47,7 @@ export interface OwnerDependencies {
   readonly context: RunContext;
   readonly cluster: ClusterOptions;
   readonly client: ApiClient;
-  /** The certificates of the gRPC server. They are undefined if that server is disabled. */
-  readonly certificates: CertificateStore | undefined;
-  readonly exporter: LogExport | undefined;
+  readonly reporting: Reporting;
   readonly node: SupportedNode;
   readonly succession: Succession;
   readonly health: HealthSubjects;
@@ -66,7 +63,7 @@ export interface OwnerDependencies {
  */
 export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Promise<void> {
   const { stops, signal } = term;
-  const { context, cluster, client, certificates, exporter, node, health } = parts;
+  const { context, cluster, client, reporting, node, health } = parts;
   const { options, log, metrics, termination } = context;
 
   health.released = undefined;
@@ -80,7 +77,9 @@ export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Prom
   signal.throwIfAborted();
   const file = await openViolationsFile(term, context);
   signal.throwIfAborted();
-  const violationExporter = exporter && new ViolationExporter((event) => exporter.emit(event));
+  const violationExporter = cluster.otlp && createViolationExporter(reporting);
+  let observers: ObserverServer | undefined;
+  health.isReportingPending = true;
   const agent: ClusterAgent = createClusterAgent({
     options,
     cluster,
@@ -102,29 +101,52 @@ export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Prom
     },
   });
   stops.add('agent', AGENT_STOP_MS, () => agent.stop().finally(() => violationExporter?.flush()));
-  metrics.observeReports({
-    logs: { violations: store.log, observations: agent.observations },
-    store,
-    export: exporter,
-  });
   stops.add('metrics', METRICS_STOP_MS, () => {
     Object.assign(health, { node: undefined, policies: undefined, hasDoneOwnPart: undefined });
     metrics.unobserve();
   });
   await startStatusSocket(context, stops, () => agent.status());
   signal.throwIfAborted();
-  const observers =
-    certificates && (await serveObservers({ log, stops, metrics }, cluster, certificates, agent.sources));
-  signal.throwIfAborted();
   metrics.setRole('owner');
   void agent.policiesLoaded.then(context.onPoliciesLoaded);
-  await agent.start();
+  const started = agent.start();
+  started.then(reporting.startNow, reporting.startNow);
+  const { exporter } = await reporting.started;
+  // Do not throw if the term is over. The caller must not release the node's lock before `started` has settled.
+  if (!signal.aborted) {
+    const logs = { violations: store.log, observations: agent.observations };
+    metrics.observeReports({ logs, store, export: exporter });
+    observers = await startObserverServer(term, parts, agent.sources);
+  }
+  health.isReportingPending = false;
+  await started;
   observers?.setServing(true);
   context.onReady();
   const mark = await waitForReleaseFile('set', options.stateDirectory, signal);
   // `mark` is set if someone has turned enforcement off with `agent release`. Tell the readiness probe now, so that it
   // already reports this while the agent's components are stopping.
   if (mark !== undefined) health.released = describeRelease(mark);
+}
+
+/** Creates the exporter of violations. A violation that occurs before the reporting has started waits for it. */
+function createViolationExporter({ started }: Reporting): ViolationExporter {
+  const exporter = started.then(
+    (parts) => parts.exporter,
+    () => undefined,
+  );
+  return new ViolationExporter((event) => void exporter.then((opened) => opened?.emit(event)));
+}
+
+/** Starts the gRPC server, unless it is disabled. */
+async function startObserverServer(
+  { stops }: OwnerPeriod,
+  { context: { log, metrics }, cluster, reporting }: OwnerDependencies,
+  sources: ObserverSources,
+): Promise<ObserverServer | undefined> {
+  const { certificates } = await reporting.started;
+  if (certificates === undefined) return undefined;
+  const { serveObservers } = await import('./serve-observers.ts');
+  return await serveObservers({ log, stops, metrics }, cluster, certificates, sources);
 }
 
 async function openViolationStore({ stops }: OwnerPeriod, { context, journalDirectory }: OwnerDependencies) {
@@ -164,7 +186,7 @@ export async function waitReleased(
   parts: OwnerDependencies,
 ): Promise<void> {
   const { stops, signal } = term;
-  const { context, cluster, certificates, node, health } = parts;
+  const { context, reporting, node, health } = parts;
   const { options, log, metrics } = context;
   const sentence = describeRelease(mark);
   log.error({}, sentence);
@@ -180,26 +202,25 @@ export async function waitReleased(
   metrics.observeReports({ logs: { violations: store.log, observations }, store });
   signal.throwIfAborted();
   const startedAt = new Date().toISOString();
-  const observers =
-    certificates &&
-    (await serveObservers({ log, stops, metrics }, cluster, certificates, {
-      node: () => ({
-        nodeName: options.nodeName,
-        startedAt,
-        agentVersion: PRODUCT_VERSION,
-        kernel: '',
-        attached: false,
-        attachment: '',
-        degraded: sentence,
-        override: 'none',
-        runtimeConnected: false,
-        policiesLoaded: false,
-      }),
-      policies: () => new PolicyStateMap(),
-      containers: () => [],
-      violations: store.log,
-      observations,
-    }));
+  reporting.startNow();
+  const observers = await startObserverServer(term, parts, {
+    node: () => ({
+      nodeName: options.nodeName,
+      startedAt,
+      agentVersion: PRODUCT_VERSION,
+      kernel: '',
+      attached: false,
+      attachment: '',
+      degraded: sentence,
+      override: 'none',
+      runtimeConnected: false,
+      policiesLoaded: false,
+    }),
+    policies: () => new PolicyStateMap(),
+    containers: () => [],
+    violations: store.log,
+    observations,
+  });
   observers?.setServing(true);
   await waitForReleaseFile('removed', options.stateDirectory, signal);
   log.info({}, 'enforcement on this node is resumed');

@@ -4,7 +4,6 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
-import { createCertificateStore, type CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { type ApiClient, createApiClient } from '@runtime-enforcer/kube/api-client';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
 import { describeError } from '@runtime-enforcer/api/base/errors';
@@ -12,7 +11,7 @@ import { createHealthEndpoint } from '@runtime-enforcer/telemetry/health-endpoin
 import type { ClusterOptions } from '../options/cluster-options.ts';
 import { CommandError } from '../base/command-error.ts';
 import { GateFiles } from '../gate/gate-files.ts';
-import { startMetricsEndpoint, type RunContext } from '../node/run-context.ts';
+import type { RunContext } from '../node/run-context.ts';
 import type { AgentIdentity } from '../node/handover.ts';
 import type { probeSupportedNode } from '../node/kernel-side.ts';
 import { ensureDirectory } from '../base/writable-directory.ts';
@@ -21,6 +20,7 @@ import { OwnDaemonSet } from './daemon-set.ts';
 import { enforce, OWNER_STOP_MS, type OwnerDependencies, waitReleased } from './ownership-period.ts';
 import { createNodeHealth } from './node-health.ts';
 import { createOwnershipLoop } from './ownership-loop.ts';
+import { scheduleReporting } from './reporting.ts';
 import { Succession } from './succession.ts';
 import { clearNodeAtUninstallation } from './uninstallation.ts';
 
@@ -56,16 +56,6 @@ export async function runCluster(
       'cannot lower the OOM score; add the capability SYS_RESOURCE, or set requests equal to limits',
     ),
   );
-  const client = openClusterClient(context, cluster.kubeconfig);
-  const certificates = await openCertificates(context, cluster);
-  if (certificates === undefined)
-    log.warn({}, 'gRPC is disabled by --grpc-mtls-enabled=false: no controller sees this node');
-  let exporter: OwnerDependencies['exporter'];
-  if (cluster.otlp !== undefined) {
-    const { openExport } = await import('./collector-export.ts');
-    exporter = await openExport(context, cluster, cluster.otlp, certificates);
-  }
-
   const health = createNodeHealth();
   if (cluster.healthAddress !== undefined) {
     const { host, port } = cluster.healthAddress;
@@ -78,8 +68,8 @@ export async function runCluster(
     }
     stops.add('probes', SERVER_STOP_MS, () => endpoint.stop());
   }
-  await startMetricsEndpoint(context, certificates);
 
+  const client = openClusterClient(context, cluster.kubeconfig);
   const daemonSet =
     cluster.ownPod && new OwnDaemonSet({ client, ownPod: cluster.ownPod, log, failures: metrics.failures });
   if (daemonSet !== undefined) {
@@ -88,6 +78,7 @@ export async function runCluster(
   }
 
   const node = findFit({ options, log, failures: metrics.failures });
+  const reporting = scheduleReporting(context, cluster);
   const gateFiles = cluster.gate && openGateFiles(context);
   if (daemonSet !== undefined && options.onExit !== 'release')
     clearNodeAtUninstallation(context, node, daemonSet, gateFiles);
@@ -97,8 +88,7 @@ export async function runCluster(
     context,
     cluster,
     client,
-    certificates,
-    exporter,
+    reporting,
     node,
     succession,
     health: health.subjects,
@@ -119,13 +109,15 @@ export async function runCluster(
       else await waitReleased(term, mark, parts);
     },
     onStandby(sentence) {
+      // Another agent answers the runtime, so no container waits for this one.
+      if (sentence !== undefined) reporting.startNow();
       health.subjects.standby = sentence;
       metrics.setRole(sentence === undefined ? 'starting' : 'standby');
     },
   });
   metrics.observeBarredPods(() => terms.barredPods());
   stops.add('term', OWNER_STOP_MS, () => terms.stop());
-  await terms.run();
+  await Promise.all([terms.run(), reporting.started]);
 }
 
 function openGateFiles({ log }: RunContext): GateFiles {
@@ -144,39 +136,6 @@ function openGateFiles({ log }: RunContext): GateFiles {
 function identity({ ownPod }: ClusterOptions): AgentIdentity {
   const pod = ownPod === undefined ? '' : `${ownPod.namespace}/${ownPod.name}`;
   return { pid: process.pid, pod, version: PRODUCT_VERSION };
-}
-
-/**
- * Loads and watches the certificates of the gRPC server. If there is no valid certificate, clients cannot connect, but
- * the agent keeps running. Exiting would be worse, because containers would then start unchecked.
- */
-async function openCertificates(
-  { log, metrics, stops }: RunContext,
-  { grpcCertificateDirectory: directory }: ClusterOptions,
-): Promise<CertificateStore | undefined> {
-  if (directory === undefined) return undefined;
-  let isUsable = false;
-  const store = createCertificateStore({
-    directory,
-    onRefused: (error) =>
-      log.error(
-        { err: error, directory },
-        isUsable
-          ? 'rejected the new certificate; the previous one stays in use'
-          : 'there is no usable certificate in --grpc-mtls-cert-dir: the node is enforced, and no controller sees it',
-      ),
-    async placeholder() {
-      const { createPlaceholderPair } = await import('@runtime-enforcer/certs/placeholder-pair');
-      return await createPlaceholderPair(new Date());
-    },
-  });
-  store.onChange(() => {
-    isUsable = true;
-  });
-  await store.start();
-  metrics.observeCertificate(() => (isUsable ? store.current().notAfter : undefined));
-  stops.add('certificates', SERVER_STOP_MS, () => store.stop());
-  return store;
 }
 
 /** Creates the client of the API server, from `kubeconfig` or otherwise from the pod's service account. */
