@@ -1,7 +1,7 @@
 // Selects the environment variables of a container that could hold a credential, and copies them for a later search.
 // This runs on a tenant's input while the container runtime waits, so it makes only quick tests, which drop short
 // values, `PATH` and the addresses of Services. It compares bytes, because creating a string for each variable would be
-// slower.
+// slower. The tests run a million times for a full node, so they allocate nothing, not even a callback or an iterator.
 import { ContainerCredentials, MAX_VARIABLE_BYTES, MIN_VALUE_BYTES } from '../base/container-credentials.ts';
 
 /**
@@ -17,12 +17,11 @@ export const MAX_CANDIDATE_BYTES = 128 * 1024;
 const MAX_GAP_BYTES = 3;
 
 const EQUALS = '='.charCodeAt(0);
-const SEARCH_PATH = Buffer.from('PATH=');
+const SLASH = '/'.charCodeAt(0);
+const SEARCH_PATH = 'PATH=';
 /** The endings of the variable names that the kubelet adds for each Service, as in `DB_PORT=tcp://10.0.0.1:5432`. */
-const SERVICE_ENDINGS = ['_HOST=', '_PORT=', '_ADDR=', '_TCP=', '_UDP=', '_SCTP='].map((each) =>
-  Buffer.from(each),
-);
-const SERVICE_SCHEMES = ['tcp://', 'udp://', 'sctp://'].map((each) => Buffer.from(each));
+const SERVICE_ENDINGS = ['_HOST=', '_PORT=', '_ADDR=', '_TCP=', '_UDP=', '_SCTP='];
+const SERVICE_SCHEMES = ['tcp://', 'udp://', 'sctp://'];
 const IS_ADDRESS_BYTE = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number('0123456789abcdef.:[]'.includes(String.fromCharCode(byte))),
 );
@@ -44,7 +43,8 @@ export class CredentialCandidates {
    * Two numbers for each kept environment variable, which locate it in the copied bytes. The first is the gap after the
    * previous variable, and the second is the variable's length.
    */
-  readonly #sizes: number[] = [];
+  readonly #sizes = new Uint16Array(2 * MAX_VARIABLES);
+  #sizeCount = 0;
   #keptBytes = 0;
   #variableCount = 0;
 
@@ -62,7 +62,8 @@ export class CredentialCandidates {
       range = { bytes, start, end: start };
       this.#ranges.push(range);
     }
-    this.#sizes.push(start - range.end, length);
+    this.#sizes[this.#sizeCount++] = start - range.end;
+    this.#sizes[this.#sizeCount++] = length;
     range.end = start + length;
     this.#keptBytes += length;
   }
@@ -76,21 +77,21 @@ export class CredentialCandidates {
     if (this.#keptBytes > MAX_CANDIDATE_BYTES) return 'unknown';
     const isComplete = this.#variableCount <= MAX_VARIABLES;
     if (this.#keptBytes === 0 && isComplete) return undefined;
-    const variables = split(copyAll(this.#ranges), new Uint16Array(this.#sizes));
+    const variables = split(copyAll(this.#ranges), this.#sizes.slice(0, this.#sizeCount));
     return new ContainerCredentials(variables, { isComplete });
   }
 }
 
 /** Whether the variable is `PATH`, which lists only directories. */
 export function isSearchPath(bytes: Uint8Array, start: number, end: number): boolean {
-  return hasPrefix(bytes, start, end, SEARCH_PATH);
+  return end - start >= SEARCH_PATH.length && hasTextAt(bytes, start, SEARCH_PATH);
 }
 
 function isCandidate(bytes: Uint8Array, start: number, end: number): boolean {
   const equalsAt = findByte(bytes, start, end, EQUALS);
   const valueAt = equalsAt < end ? equalsAt + 1 : start;
   if (end - valueAt < MIN_VALUE_BYTES || isSearchPath(bytes, start, end)) return false;
-  return !isAddress(bytes, valueAt, end) || !hasServiceEnding(bytes, start, valueAt);
+  return !isAddress(bytes, valueAt, end) || findEnding(bytes, start, valueAt, SERVICE_ENDINGS) === undefined;
 }
 
 /** Returns the index of a byte, or `end` if it is missing. Unlike `indexOf`, it does not search beyond `end`. */
@@ -100,27 +101,31 @@ function findByte(bytes: Uint8Array, start: number, end: number, byte: number): 
   return at;
 }
 
-function hasServiceEnding(bytes: Uint8Array, start: number, end: number): boolean {
-  return SERVICE_ENDINGS.some((ending) =>
-    hasPrefix(bytes, Math.max(start, end - ending.length), end, ending),
-  );
+/** Returns the first of the `endings` with which the bytes between `start` and `end` end. */
+function findEnding(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  endings: readonly string[],
+): string | undefined {
+  // oxlint-disable-next-line typescript/prefer-for-of -- the iterator would be allocated for each variable
+  for (let index = 0; index < endings.length; index++) {
+    const ending = endings[index] ?? '';
+    if (end - ending.length >= start && hasTextAt(bytes, end - ending.length, ending)) return ending;
+  }
+  return undefined;
 }
 
 function isAddress(bytes: Uint8Array, start: number, end: number): boolean {
   let at = end;
   while (at > start && IS_ADDRESS_BYTE[bytes[at - 1] ?? 0] === 1) at--;
-  return at === start || isServiceScheme(bytes, start, at);
+  if (at === start) return true;
+  return bytes[at - 1] === SLASH && findEnding(bytes, start, at, SERVICE_SCHEMES)?.length === at - start;
 }
 
-function isServiceScheme(bytes: Uint8Array, start: number, end: number): boolean {
-  return SERVICE_SCHEMES.some(
-    (scheme) => scheme.length === end - start && hasPrefix(bytes, start, end, scheme),
-  );
-}
-
-function hasPrefix(bytes: Uint8Array, start: number, end: number, prefix: Uint8Array): boolean {
-  for (let at = 0; at < prefix.length; at++) if (bytes[start + at] !== prefix[at]) return false;
-  return start + prefix.length <= end;
+function hasTextAt(bytes: Uint8Array, start: number, text: string): boolean {
+  for (let at = 0; at < text.length; at++) if (bytes[start + at] !== text.charCodeAt(at)) return false;
+  return true;
 }
 
 /**
