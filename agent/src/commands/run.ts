@@ -23,9 +23,12 @@ const START_V8_FLAGS = [
   // Grow the heap slowly, because the memory that it takes while policies load stays resident.
   '--semi-space-growth-factor=1',
   '--heap-growing-percent=50',
-  // Optimize only code that runs very often. The optimizing compilers take time and memory, which code that runs only
-  // at startup does not justify.
-  '--invocation-count-for-turbofan=30000',
+  // Use only the interpreter and the compiler Maglev. Once Turbofan has run, 6 MiB of its code stay in the working set.
+  // Sparkplug would keep 3 MiB of machine code for functions that are fast enough in the interpreter.
+  '--no-turbofan',
+  '--no-sparkplug',
+  // Optimize only code that runs very often. Optimizing takes time and memory, which code that runs only at startup
+  // does not justify.
   '--invocation-count-for-maglev=2500',
   '--no-use-osr',
   // The young generation is small, so one thread collects it faster than several.

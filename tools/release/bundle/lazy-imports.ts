@@ -45,6 +45,12 @@ const KUBERNETES_CONFIG = `
 `;
 
 /**
+ * The source of a module that replaces pino's lookup of the calling files. pino needs them only to resolve transports,
+ * which our loggers do not have, and the lookup makes V8 index the lines of the whole bundle.
+ */
+const PINO_CALLERS = 'module.exports = () => [];';
+
+/**
  * Returns an esbuild plugin that keeps a bundled program from evaluating modules which it imports but does not use. The
  * plugin replaces such a module with a CommonJS stub that loads the real exports on demand. This works because esbuild
  * looks up an export of a CommonJS module at each use, and also finds it through the module's prototype.
@@ -77,6 +83,7 @@ export function withLazyImports(): Plugin {
       replace(/^@kubernetes\/client-node$/, () => KUBERNETES_CONFIG);
       replace(/^\.\/gen\/index\.js$/, () => KUBERNETES_CONFIG, KUBERNETES_CLIENTS);
       replace(/^undici$/, () => UNDICI_DISPATCHERS, KUBERNETES_CLIENTS);
+      bundler.onLoad({ filter: /\/pino\/lib\/caller\.js$/ }, () => ({ contents: PINO_CALLERS }));
     },
   };
 }

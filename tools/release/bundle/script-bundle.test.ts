@@ -10,8 +10,9 @@ import { bundleProgram } from './program-bundle.ts';
 
 let root: string;
 const file = (name: string, bundle = 'first'): string => join(root, bundle, name);
+const VARIABLES = Object.entries(AGENT.environment ?? {}).map((each) => each.join('='));
 const runNode = async (...args: readonly string[]): Promise<string> =>
-  (await runHostCommand([process.execPath, ...(AGENT.nodeFlags ?? []), ...args])).trim();
+  (await runHostCommand(['env', ...VARIABLES, process.execPath, ...(AGENT.nodeFlags ?? []), ...args])).trim();
 
 beforeAll(async () => {
   root = await mkdtemp(join(tmpdir(), 'script-bundle-'));
@@ -48,7 +49,9 @@ it('keeps rarely used modules in files that load on their own', async () => {
   const required = new Set(source.match(/(?<=require\("\.\/)[\w-]+\.cjs/g));
   const written = (await readdir(file(''))).filter((name) => name.endsWith('.cjs') && name !== 'agent.cjs');
   expect(written).toEqual(expect.arrayContaining([...required]));
-  expect([...required]).toEqual(expect.arrayContaining(['yaml.cjs', 'unbash.cjs', 'placeholder-pair.cjs']));
+  expect([...required]).toEqual(
+    expect.arrayContaining(['yaml.cjs', 'unbash.cjs', 'placeholder-pair.cjs', 'llhttp-wasm.cjs']),
+  );
   const script = `
     for (const path of process.argv.slice(1)) require(path);
     require(${JSON.stringify(file('placeholder-pair.cjs'))}).createPlaceholderPair(new Date()).then(() => console.log('created'));

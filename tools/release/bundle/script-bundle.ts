@@ -7,6 +7,8 @@ import { RARELY_USED } from './lazy-imports.ts';
  * module and its X.509 library only while the agent has no certificate.
  */
 const PLACEHOLDER_PAIR = /\/placeholder-pair$/;
+/** Matches the four HTTP parsers of undici, each a WebAssembly program in a string. A process needs only one of them. */
+const HTTP_PARSERS = /^\.\.\/(llhttp\/.*-wasm|milo\/.*simd)\.js$/;
 /**
  * Marks the calls of `resolve` that `withSeparateFiles` makes itself, so that the plugin does not intercept them again.
  */
@@ -77,7 +79,7 @@ function withSeparateFiles(files: Record<string, string>): Plugin {
   return {
     name: 'separate-files',
     setup(bundler) {
-      for (const filter of [RARELY_USED, PLACEHOLDER_PAIR]) {
+      for (const filter of [RARELY_USED, PLACEHOLDER_PAIR, HTTP_PARSERS]) {
         bundler.onResolve({ filter }, async ({ path, kind, resolveDir, pluginData }) => {
           if (pluginData === RESOLVING) return undefined;
           const { path: file, errors } = await bundler.resolve(path, {
@@ -85,8 +87,9 @@ function withSeparateFiles(files: Record<string, string>): Plugin {
             resolveDir,
             pluginData: RESOLVING,
           });
-          files[basename(path)] = file;
-          return { path: `./${basename(path)}.cjs`, external: true, errors };
+          const name = basename(path, '.js');
+          files[name] = file;
+          return { path: `./${name}.cjs`, external: true, errors };
         });
       }
     },
