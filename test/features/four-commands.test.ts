@@ -55,6 +55,25 @@ describe.each([
     expect(output + switched + listed).not.toContain('Omit');
   });
 
+  it('warns of a shell that only learning has seen, until the workload is ready', async () => {
+    const cluster = await startCluster({ learning: true });
+    const web = await cluster.deploy('web');
+    web.exec(...shell('echo Hello Rome'));
+    await cluster.advance('1m');
+    await cluster.run(`protect ${scope} --restrict --record`);
+    for (const greeting of GREETINGS) web.exec(...greeting);
+    await cluster.untilQuiet();
+    await cluster.run(`${allow} --yes --wait`);
+    expect(await print(cluster, `protect ${scope} --mode protect --dry-run`)).toContain(
+      'as learning has seen',
+    );
+    await web.rollOut();
+    await pass(cluster, '8d');
+    const switched = await cluster.run(gradual);
+    expect(switched).toContain('Switched 1 workload');
+    expect(switched).not.toContain('warning');
+  });
+
   it('records nothing without --record', async () => {
     const cluster = await startCluster();
     const web = await cluster.deploy('web');
