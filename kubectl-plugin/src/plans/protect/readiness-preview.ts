@@ -245,7 +245,7 @@ function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: Previe
           : ['violations', '--workload', operand, ...(first?.isAcknowledged ? ['--acknowledged'] : [])];
       const commands = [plugin`${words} -n ${workload.namespace}`];
       const text =
-        'If a violation was no attack, "policy ack --harmless --id ID" ends the suspicion. To see what was recorded for each workload:';
+        'If a violation is harmless, "policy ack --harmless --id ID" ends the suspicion. To see what was recorded for each workload:';
       return [{ text, commands }];
     }
     case 'file': {
