@@ -30,13 +30,15 @@ const MIB = 1024 * 1024;
 export const PROFILE = '/run/agent.cpuprofile';
 
 /** The disk is unmounted with the mount namespace, so that the next agent is charged for its pages again. */
-const ENTER = `
+const MOUNT = `
   mount /dev/vdb ${ROOT}
   for path in /proc /sys /dev /run /var/log/containers; do
     mkdir -p ${ROOT}$path
     mount --rbind $path ${ROOT}$path
   done
   echo $$ > "$0/cgroup.procs"
+`;
+const ENTER = `${MOUNT}
   if [ -x ${ROOT}${GATE} ]; then
     mkdir -p ${ROOT}/var/run/nri
     mount --bind /run/nri ${ROOT}/var/run/nri
@@ -77,17 +79,10 @@ export async function startMeasuredAgent(
   policies: number,
   journal = 'journal',
 ): Promise<MeasuredAgent> {
-  const cgroup = `/sys/fs/cgroup/agent-${Date.now()}`;
-  writeFileSync('/sys/fs/cgroup/cgroup.subtree_control', '+memory');
-  mkdirSync(cgroup);
-  mkdirSync('/var/log/containers', { recursive: true });
   const [node = '', ...program] = order.entrypoint;
   const profiling = order.isProfiled ? ['--cpu-prof', '--cpu-prof-dir=/', `--cpu-prof-name=${PROFILE}`] : [];
   const command = [node, ...profiling, ...program, ...agentArguments(journal)];
-  const child = spawn('unshare', ['--mount', '--propagation=slave', 'sh', '-ec', ENTER, cgroup, ...command], {
-    env: agentEnvironment(order),
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
+  const { child, cgroup } = spawnInImage(order, ENTER, command);
   const stopping = new AbortController();
   const exited = once(child, 'exit').then(([code]) => {
     if (!stopping.signal.aborted) throw new Error(`the agent has exited with ${String(code)}`);
@@ -110,8 +105,6 @@ export async function startMeasuredAgent(
   while (!(await probe('/readyz'))) await delay(READY_POLL_MS);
   clearTimeout(late);
 
-  const read = (file: string, field: string): number =>
-    Number(new RegExp(`^${field} (\\d+)$`, 'm').exec(readFileSync(`${cgroup}/${file}`, 'utf8'))?.[1]);
   const certificates = createCertificateStore({
     directory: `${FILES}/controller-certificates`,
     onRefused: console.log,
@@ -145,22 +138,13 @@ export async function startMeasuredAgent(
     await exited;
     writeFileSync(`${cgroup}/cgroup.kill`, '1');
     // The disk stays mounted while the gate runs, and the next agent would not be charged for the cached pages.
-    while (read('cgroup.events', 'populated') === 1) await delay(EXIT_POLL_MS);
+    while (readField(`${cgroup}/cgroup.events`, 'populated') === 1) await delay(EXIT_POLL_MS);
   };
 
   return {
-    instructions: () => read('cpu.stat', 'usage_usec') / 1_000,
+    instructions: () => readInstructions(cgroup),
     threads: () => readThreads(child.pid ?? 0),
-    memory() {
-      const mib = (field: string): number => read('memory.stat', field) / MIB;
-      const charged = Number(readFileSync(`${cgroup}/memory.current`, 'utf8')) / MIB;
-      const parts = ['anon', 'active_file', 'inactive_file', 'file_mapped', 'kernel'];
-      return {
-        workingSet: charged - mib('inactive_file'),
-        unreclaimable: mib('anon') + mib('kernel'),
-        parts: parts.map((field) => `${field} ${mib(field).toFixed(1)}`).join(', '),
-      };
-    },
+    memory: () => readMemory(cgroup),
     async logged(message) {
       const signal = AbortSignal.timeout(READY_TIMEOUT_MS);
       while (!lines.some((line) => line.includes(`"${message}"`))) await once(output, 'line', { signal });
@@ -191,6 +175,64 @@ export async function startMeasuredAgent(
       rmSync('/sys/fs/bpf/runtime-enforcer', { recursive: true, force: true });
       rmSync(STATE, { recursive: true, force: true });
     },
+  };
+}
+
+/**
+ * Measures the image's Node.js without the agent. It only opens a TLS connection and an HTTP/2 server, which any agent
+ * needs. The instructions are in millions, and the working set is in MiB.
+ */
+export async function measureBareNode(
+  order: NodeOrder,
+): Promise<{ instructions: number; workingSet: number }> {
+  const script = `
+    const read = (name) => require('fs').readFileSync('${CERTIFICATES}/' + name);
+    require('http2').createSecureServer({ cert: read('tls.crt'), key: read('tls.key') }).listen(0, '127.0.0.1');
+    const options = { host: '127.0.0.1', port: ${order.ports.collector}, ca: read('ca.crt'), checkServerIdentity() {} };
+    require('tls').connect({ ...options, ALPNProtocols: ['h2'] }, () => console.log('connected'));
+  `;
+  const command = [...order.entrypoint.slice(0, -1), '-e', script];
+  const { child, cgroup } = spawnInImage(order, `${MOUNT} exec /usr/sbin/chroot ${ROOT} "$@"`, command);
+  await once(child.stdout, 'data', { signal: AbortSignal.timeout(READY_TIMEOUT_MS) });
+  const figures = { instructions: readInstructions(cgroup), workingSet: readMemory(cgroup).workingSet };
+  child.kill('SIGKILL');
+  await once(child, 'exit');
+  return figures;
+}
+
+/** Runs a command through a shell script that begins with {@link MOUNT}, and returns the path of its new cgroup. */
+function spawnInImage(order: NodeOrder, script: string, command: readonly string[]) {
+  const cgroup = `/sys/fs/cgroup/agent-${Date.now()}`;
+  writeFileSync('/sys/fs/cgroup/cgroup.subtree_control', '+memory');
+  mkdirSync(cgroup);
+  mkdirSync('/var/log/containers', { recursive: true });
+  const child = spawn(
+    'unshare',
+    ['--mount', '--propagation=slave', 'sh', '-ec', script, cgroup, ...command],
+    {
+      env: agentEnvironment(order),
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
+  );
+  return { child, cgroup };
+}
+
+function readField(file: string, field: string): number {
+  return Number(new RegExp(`^${field} (\\d+)$`, 'm').exec(readFileSync(file, 'utf8'))?.[1]);
+}
+
+function readInstructions(cgroup: string): number {
+  return readField(`${cgroup}/cpu.stat`, 'usage_usec') / 1_000;
+}
+
+function readMemory(cgroup: string): ReturnType<MeasuredAgent['memory']> {
+  const mib = (field: string): number => readField(`${cgroup}/memory.stat`, field) / MIB;
+  const charged = Number(readFileSync(`${cgroup}/memory.current`, 'utf8')) / MIB;
+  const parts = ['anon', 'active_file', 'inactive_file', 'file_mapped', 'kernel'];
+  return {
+    workingSet: charged - mib('inactive_file'),
+    unreclaimable: mib('anon') + mib('kernel'),
+    parts: parts.map((field) => `${field} ${mib(field).toFixed(1)}`).join(', '),
   };
 }
 

@@ -14,6 +14,8 @@ export const NODE_FIGURES = [
   'idle_20',
   'working_set_20_mib',
   'idle_100',
+  'bare_ready',
+  'bare_working_set_mib',
 ] as const;
 export type NodeFigure = (typeof NODE_FIGURES)[number];
 

@@ -11,7 +11,7 @@ import { linkContainerLog } from '../harness/runtime/kubelet-link.ts';
 import { removePod, runSandbox, startContainer, type Pod } from '../harness/runtime/pod.ts';
 import { forwardHostPorts } from '../node/cluster-agent/host-network.ts';
 import { median } from './figure.ts';
-import { PROFILE, startMeasuredAgent, type MeasuredAgent } from './node-agent.ts';
+import { measureBareNode, PROFILE, startMeasuredAgent, type MeasuredAgent } from './node-agent.ts';
 import {
   containerNames,
   ENTRYPOINT,
@@ -238,11 +238,19 @@ async function measureWithPolicies(): Promise<void> {
   reportMedians();
 }
 
+async function measureWithoutAgent(): Promise<void> {
+  const { instructions, workingSet } = await measureBareNode(order);
+  addSample('bare_ready', instructions);
+  addSample('bare_working_set_mib', workingSet);
+  reportMedians();
+}
+
 const ports = await forwardHostPorts(Object.values(order.ports));
 if (isWanted('ready', 'idle', 'working_set_mib', 'unreclaimable_mib')) await measureWithoutPolicies();
 if (isWanted('ready_after_crash')) await measureAfterCrash();
 if (isWanted('ready_protected')) await measureProtected();
 if (isWanted('ready_1000', 'first_pod', 'start', 'edit', 'idle_20', 'working_set_20_mib', 'idle_100'))
   await measureWithPolicies();
+if (isWanted('bare_ready', 'bare_working_set_mib')) await measureWithoutAgent();
 ports.close();
 cri.close();
