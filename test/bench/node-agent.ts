@@ -187,9 +187,10 @@ export async function measureBareNode(
 ): Promise<{ instructions: number; workingSet: number }> {
   const script = `
     const read = (name) => require('fs').readFileSync('${CERTIFICATES}/' + name);
-    require('http2').createSecureServer({ cert: read('tls.crt'), key: read('tls.key') }).listen(0, '127.0.0.1');
-    const options = { host: '127.0.0.1', port: ${order.ports.collector}, ca: read('ca.crt'), checkServerIdentity() {} };
-    require('tls').connect({ ...options, ALPNProtocols: ['h2'] }, () => console.log('connected'));
+    const files = { cert: read('tls.crt'), key: read('tls.key'), ca: read('ca.crt') };
+    require('http2').createSecureServer(files).listen(0, '127.0.0.1');
+    const options = { host: '127.0.0.1', port: ${order.ports.collector}, ALPNProtocols: ['h2'], checkServerIdentity() {} };
+    require('tls').connect({ ...options, ...files }, () => console.log('connected'));
   `;
   const command = [...order.entrypoint.slice(0, -1), '-e', script];
   const { child, cgroup } = spawnInImage(order, `${MOUNT} exec /usr/sbin/chroot ${ROOT} "$@"`, command);
