@@ -656,9 +656,12 @@ openReports:
 
 # ClusterRoles for the people who use Runtime Enforcer.
 rbac:
-  # Create the ClusterRoles for viewers, operators and policy writers. Everybody who has Kubernetes' role view
-  # also gets the viewer's permissions. You must bind the other two roles yourself.
+  # Create the ClusterRoles for viewers, people on call, operators and policy writers. Everybody who has
+  # Kubernetes' role view also gets the viewer's permissions. You must bind the other roles yourself.
   userRoles: true
+  # The longest temporary monitor mode that a user with the role on-call can ask for at once, such as 90m or
+  # 8h.
+  maxPause: 4h
 
 # Gives the agents' read requests a priority level of their own in the API server (API Priority and Fairness).
 flowControl:

@@ -7,6 +7,7 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createMissingDriverReporter } from './certificates/missing-driver.ts';
 import { ClusterPolicyLoop } from './cluster-policies/cluster-policy-loop.ts';
 import { addExceptionExpiry } from './exceptions/exception-expiry.ts';
+import { addPauseRequests } from './exceptions/pause-requests.ts';
 import type { ControllerMetrics } from './metrics.ts';
 import { createPromotion, type Promotion } from './promotion/promotion-loop.ts';
 import { createStartupTaintRemover, type StartupTaintRemover } from './startup-taint.ts';
@@ -58,6 +59,7 @@ export function createLeaderTasks(client: ApiClient, context: LeaderTasksContext
 
   const statusLoop = new StatusLoop({ ...shared, ...status });
   addExceptionExpiry({ ...shared, events: exceptionEvents });
+  addPauseRequests({ ...shared, events: exceptionEvents });
   if (reportsMissingDriver) watches.run(createMissingDriverReporter({ ...shared, namespace, agentSelector }));
   watches.run(createEventTask([events, exceptionEvents]));
   return {

@@ -11,6 +11,18 @@ rules:
     resources: [workloadpolicies, workloadpolicyproposals]
     verbs: [get, list, watch]
 ---
+# Switches the workloads of a namespace to monitor mode for a limited time, also under a cluster policy. The admission
+# policy `pause` limits `patch` to the annotation that asks the controller for that. Not aggregated into any role.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $fullname }}-on-call
+  {{- include "runtime-enforcer.metadata" (list . "") | nindent 2 }}
+rules:
+  - apiGroups: [runtimeenforcer.kubewarden.io]
+    resources: [workloadpolicies]
+    verbs: [patch, pause]
+---
 # Promotes proposals and acknowledges violations. An acknowledgement is a policy annotation, so this role can also edit
 # allow-lists: bind it only to users trusted with both. Not aggregated into `edit`.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -6,6 +6,7 @@ import {
   CLUSTER_POLICY_LABEL,
   GRANTED_AT_ANNOTATION,
   GRANTED_BY_ANNOTATION,
+  PAUSED_BY_ANNOTATION,
 } from '@runtime-enforcer/api/resources/api-names';
 import { type SpecChange, toUserName } from '@runtime-enforcer/api/resources/authors';
 import { acknowledgementRequests, authorAnnotation } from '../status/merging/acknowledgement.ts';
@@ -16,6 +17,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionRequest, type AdmissionVerdict, ALLOWED } from './admission-review.ts';
 import { replaceAppliedLists } from './applied-lists.ts';
 import { exceptionsOf } from './exceptions.ts';
+import { reviewPauseRequest } from './pause-request.ts';
 
 /**
  * The mutating webhook that records in a policy's annotations who changed its spec, who added each exception and when,
@@ -26,6 +28,8 @@ import { exceptionsOf } from './exceptions.ts';
 export function* recordAuthors(request: AdmissionRequest, now: Date): Steps<AdmissionVerdict> {
   const { object, oldObject, user } = request;
   if (object === undefined) return ALLOWED;
+  const ofPause = reviewPauseRequest(request, now);
+  if (ofPause !== undefined) return ofPause;
   // This comes first, because a removed path is a change of the spec whose author must be recorded.
   const patch = replaceAppliedLists(request);
   const name = toUserName(user.username);
@@ -54,6 +58,7 @@ export function* recordAuthors(request: AdmissionRequest, now: Date): Steps<Admi
   const ending = granted.filter(({ since, until }) => until !== undefined && since === undefined);
   const times = { ...before, annotation: previous[GRANTED_AT_ANNOTATION] };
   annotations.set(GRANTED_AT_ANNOTATION, recordExceptionAuthors(times, ending, change.time));
+  annotations.set(PAUSED_BY_ANNOTATION, previous[PAUSED_BY_ANNOTATION]);
   patch.push({ op: 'add', path: '/metadata/annotations', value: Object.fromEntries(annotations) });
   return { allowed: true, patch };
 }

@@ -26,6 +26,8 @@ import {
   toStoredExceptions,
   withStoredExceptions,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { requestedPausesOf } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { isJsonObject, type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
 import { parseAhead, statusOf, toPolicy } from '../status/known-policy.ts';
@@ -104,8 +106,11 @@ export interface CachedCopy {
   readonly clusterPolicy: string;
   /** Whether this copy holds the rules of the cluster policy's trial, instead of the enforced rules. */
   readonly isTrial: boolean;
-  /** A hash of the copy's spec and temporary exceptions. It is empty if the spec is invalid. */
+  /** A hash of the copy's spec and temporary exceptions, without `pauses`. It is empty if the spec is invalid. */
   readonly specHash: string;
+  /** The pauses that users have requested in this copy. An update from the cluster policy keeps them. */
+  readonly pauses: readonly PolicyException[];
+  readonly labels: Readonly<Record<string, string>> | undefined;
   /**
    * A hash of the temporary exceptions that are in effect in this copy of a cluster policy. If it differs from
    * `status.observedTemporaryExceptions`, the copy's status is out of date.
@@ -149,7 +154,7 @@ export function toCachedCopy(object: KubeObject, previous?: CachedCopy): CachedC
     activeViolationCount,
   } = statusOf(object);
   const version = versionOf(object);
-  const { specHash, temporaryDigest } = previous?.version === version ? previous : hashStored(object);
+  const { specHash, pauses, temporaryDigest } = previous?.version === version ? previous : hashStored(object);
   const isObserved = observedGeneration === generation && observedTemporaryExceptions === temporaryDigest;
   const binding = isJsonObject(object['spec']) ? object['spec']['binding'] : undefined;
   return {
@@ -161,6 +166,8 @@ export function toCachedCopy(object: KubeObject, previous?: CachedCopy): CachedC
     clusterPolicy: labels?.[CLUSTER_POLICY_LABEL] ?? '',
     isTrial: isJsonObject(binding) && binding['trial'] === true,
     specHash,
+    pauses,
+    labels,
     temporaryDigest,
     annotationKeys: Object.keys(object.metadata.annotations ?? {}),
     isCrowded: isCrowded(object.metadata.annotations),
@@ -206,11 +213,15 @@ function versionOf({ metadata }: KubeObject): string {
   return `${metadata.uid}/${String(metadata['generation'])}/${temporary ? fingerprint(temporary) : ''}`;
 }
 
-function hashStored(object: KubeObject): Pick<CachedCopy, 'specHash' | 'temporaryDigest'> {
+function hashStored(object: KubeObject): Pick<CachedCopy, 'specHash' | 'pauses' | 'temporaryDigest'> {
   const policy = toPolicy(object);
-  if (policy === undefined) return { specHash: '', temporaryDigest: undefined };
+  if (policy === undefined) return { specHash: '', pauses: [], temporaryDigest: undefined };
+  const pauses = requestedPausesOf(policy);
+  const copied = policy.spec.exceptions?.filter((each) => !pauses.includes(each));
+  const temporary = pauses.length === 0 ? storedExceptionsOf(object.metadata) : toStoredExceptions(copied);
   return {
-    specHash: hashPolicy(policy, storedExceptionsOf(object.metadata)),
+    specHash: hashPolicy(policy, temporary),
+    pauses,
     temporaryDigest: temporaryDigestOf(policy.spec),
   };
 }

@@ -1,5 +1,6 @@
 // Creates, updates and deletes the copies of cluster policies in namespaces.
 
+import { isDeepStrictEqual } from 'node:util';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { CLUSTER_POLICY_LABEL, TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
@@ -10,8 +11,9 @@ import {
   toStoredExceptions,
   withStoredExceptions,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { withRequestedPauses } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
-import { isAlreadyExists, ignoreNotFound } from '@runtime-enforcer/kube/api-error';
+import { ApiError, isAlreadyExists, ignoreNotFound } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
@@ -77,21 +79,35 @@ export async function updatePolicyCopy(
   copy: CachedCopy,
 ): Promise<void> {
   const { namespace, name, uid } = copy;
-  const wanted = toStoredPolicy(managed);
-  const stored = await send(call, {
+  const wanted = toStoredPolicy({ ...managed, spec: withRequestedPauses(managed.spec, copy.pauses) });
+  const path = objectPath({ resource: WORKLOAD_POLICIES, namespace, name });
+  const patch: ApiRequest = {
     method: 'PATCH',
-    path: objectPath({ resource: WORKLOAD_POLICIES, namespace, name }),
+    path,
     // A patch is used because an update would conflict with the frequent writes of the copy's status.
     patchType: 'application/json-patch+json',
     body: [
       { op: 'test', path: '/metadata/uid', value: uid },
+      // One label is the digest of the temporary exceptions. Without this test, a cache that is behind could undo the
+      // start or the end of a requested pause.
+      { op: 'test', path: '/metadata/labels', value: copy.labels },
       { op: 'add', path: '/metadata/labels', value: labelsAndAnnotations(wanted).labels },
       ...patchAnnotation(copy, toStoredExceptions(wanted.spec.exceptions)?.text),
       { op: 'add', path: '/metadata/finalizers', value: [] },
       { op: 'add', path: '/metadata/ownerReferences', value: [] },
       { op: 'add', path: '/spec', value: workloadPolicyObject(wanted)['spec'] },
     ],
-  });
+  };
+  let stored: KubeObject;
+  try {
+    stored = await send(call, patch);
+  } catch (error) {
+    if (!(error instanceof ApiError) || error.code !== 422) throw error;
+    const current = await readCopy(await send(call, { path }));
+    if (current.uid !== uid || isDeepStrictEqual(current.labels, copy.labels)) throw error;
+    await updatePolicyCopy(call, policy, managed, current);
+    return;
+  }
   if (isCopyOf(await readCopy(stored), policy)) return;
   throw new Error(
     `the API server changed WorkloadPolicy ${name} while storing it; upgrade the CustomResourceDefinitions, ` +

@@ -2,7 +2,7 @@
 // whenever a temporary exception is added, extended or removed. The nodes stop applying an exception at its end time by
 // themselves, so enforcement does not depend on this file.
 import { redactCommand, redactShellEntry } from '@runtime-enforcer/api/credentials/redaction';
-import { readExceptionAuthors } from '@runtime-enforcer/api/policy/exceptions/exception-list';
+import { readAllAuthors } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { isSameScope, settingsIn } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import {
   describeScope,
@@ -14,7 +14,7 @@ import {
   API_VERSION,
   CLUSTER_POLICY_LABEL,
   CLUSTER_WORKLOAD_POLICY_KIND,
-  GRANTED_BY_ANNOTATION,
+  PAUSED_BY_ANNOTATION,
   TEMPORARY_EXCEPTIONS_KEY,
   TEMPORARY_EXCEPTIONS_MANAGER,
   WORKLOAD_POLICY_KIND,
@@ -41,6 +41,7 @@ import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { findTemporaryChanges } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
+import { pickRequestedPauses } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import type { Watches } from '../watches.ts';
 
 /**
@@ -72,22 +73,19 @@ export interface ExpiryOptions {
 interface Holder {
   readonly subject: EventSubject;
   readonly digest: string;
+  /** The exceptions that this file looks after. In the copy of a cluster policy, those are only the requested pauses. */
   readonly exceptions: readonly PolicyException[];
+  /** The exceptions that a copy has from its cluster policy. They end there, and the copy is then updated. */
+  readonly copied: readonly PolicyException[];
   readonly problem: string | undefined;
-  readonly grantedBy: string | undefined;
+  readonly authors: ReadonlyMap<unknown, string>;
   /** The length of the annotation that stores the exceptions. */
   readonly characters: number;
 }
 
 export function addExceptionExpiry({ client, watches, events, log }: ExpiryOptions): void {
   const clusterPolicies = watches.view({ resource: CLUSTER_WORKLOAD_POLICIES, transform: toHolder });
-  const policies = watches.view({
-    resource: WORKLOAD_POLICIES,
-    // The copies of cluster policies are left out. An ended exception is removed from the cluster policy, and the
-    // copies are then updated from it.
-    transform: (object) =>
-      object.metadata.labels?.[CLUSTER_POLICY_LABEL] === undefined ? toHolder(object) : undefined,
-  });
+  const policies = watches.view({ resource: WORKLOAD_POLICIES, transform: toHolder });
 
   const queue = createWorkQueue({
     maxFailures: Infinity,
@@ -97,7 +95,8 @@ export function addExceptionExpiry({ client, watches, events, log }: ExpiryOptio
       if (holder === undefined) return undefined;
       const nowMs = Date.now();
       const current = holder.exceptions.filter((each) => !hasEnded(each, nowMs));
-      if (current.length < holder.exceptions.length) await replaceExceptions(client, holder, current, signal);
+      if (current.length < holder.exceptions.length)
+        await replaceExceptions(client, holder, [...holder.copied, ...current], signal);
       return current.length === 0 ? undefined : Math.min(nextEnd(current, nowMs) - nowMs, MAX_DELAY_MS);
     },
     onFailure: (policy, err, retryMs) =>
@@ -130,11 +129,10 @@ export function addExceptionExpiry({ client, watches, events, log }: ExpiryOptio
    * are in force, because some may have been added while no controller was running.
    */
   function recordGranted(holder: Holder, previous: readonly PolicyException[]): void {
-    const { subject } = holder;
-    const grantors = readExceptionAuthors(holder.grantedBy);
+    const { subject, authors } = holder;
     for (const { kind, exception } of findTemporaryChanges(previous, holder.exceptions, Date.now())) {
       if (kind !== 'adds' && kind !== 'extends') continue;
-      const user = grantors.get(exceptionKey(exception));
+      const user = authors.get(exceptionKey(exception));
       const isNew = kind === 'adds';
       const state = `${isNew ? 'is in force' : 'was extended'} until ${exception.until}`;
       const shown = withoutCredentials(exception, holder);
@@ -150,11 +148,10 @@ export function addExceptionExpiry({ client, watches, events, log }: ExpiryOptio
   }
 
   function recordRemoved(holder: Holder, remaining: readonly PolicyException[]): void {
-    const { subject } = holder;
-    const grantors = readExceptionAuthors(holder.grantedBy);
+    const { subject, authors } = holder;
     for (const exception of holder.exceptions) {
       if (remaining.some((each) => continues(each, exception))) continue;
-      const user = grantors.get(exceptionKey(exception));
+      const user = authors.get(exceptionKey(exception));
       const isEnded = hasEnded(exception, Date.now());
       const state = `${isEnded ? 'ended' : 'was withdrawn or replaced before its end'} at ${exception.until}`;
       const shown = withoutCredentials(exception, holder);
@@ -177,8 +174,11 @@ export function addExceptionExpiry({ client, watches, events, log }: ExpiryOptio
 function toHolder({ metadata }: KubeObject): Holder | undefined {
   const { name, namespace, uid = '', labels, annotations } = metadata;
   const digest = labels?.[TEMPORARY_EXCEPTIONS_KEY];
-  if (digest === undefined) return undefined;
-  const { exceptions, problem } = readStoredExceptions(metadata);
+  const isCopy = labels?.[CLUSTER_POLICY_LABEL] !== undefined;
+  const pausedBy = annotations?.[PAUSED_BY_ANNOTATION];
+  if (digest === undefined || (isCopy && pausedBy === undefined)) return undefined;
+  const { exceptions: all, problem } = readStoredExceptions(metadata);
+  const exceptions = isCopy ? pickRequestedPauses(all, pausedBy) : all;
   const named = { apiVersion: API_VERSION, name, uid };
   return {
     subject:
@@ -187,8 +187,9 @@ function toHolder({ metadata }: KubeObject): Holder | undefined {
         : { ...named, kind: WORKLOAD_POLICY_KIND, namespace },
     digest,
     exceptions,
+    copied: isCopy ? all.filter((each) => !exceptions.includes(each)) : [],
     problem,
-    grantedBy: annotations?.[GRANTED_BY_ANNOTATION],
+    authors: readAllAuthors((key) => annotations?.[key]),
     characters: annotations?.[TEMPORARY_EXCEPTIONS_KEY]?.length ?? 0,
   };
 }

@@ -437,8 +437,16 @@ export const VALUE_CASES: readonly ValueCase[] = [
     'rbac.userRoles',
     { rbac: { userRoles: false } },
     (all) =>
-      objectsOf(all, 'ClusterRole').filter(({ metadata }) => /viewer|operator|writer/.test(metadata.name)),
+      objectsOf(all, 'ClusterRole').filter(({ metadata }) =>
+        /viewer|on-call|operator|writer/.test(metadata.name),
+      ),
     [],
+  ],
+  [
+    'rbac.maxPause',
+    { rbac: { maxPause: '90m' } },
+    (all) => JSON.stringify(objectsOf(all, 'ValidatingAdmissionPolicy')).includes("duration('90m')"),
+    true,
   ],
   [
     'flowControl.enabled',

@@ -10,6 +10,7 @@ import {
   CLUSTER_WORKLOAD_POLICY_PLURAL as CLUSTER_POLICIES,
   GROUP,
   NAMESPACE_DEFAULT_ANNOTATION,
+  PAUSE_REQUEST_ANNOTATION,
   POLICY_LABEL,
   PRODUCT,
   PROMOTE_LABEL,
@@ -198,6 +199,7 @@ function setsAuthor(write: Write): boolean {
   const keys = Object.keys(write.object?.metadata.annotations ?? {});
   const namesAuthor = (key: string): boolean =>
     key === CHANGED_BY_ANNOTATION ||
+    key === PAUSE_REQUEST_ANNOTATION ||
     key.startsWith(ACKNOWLEDGED_BY_ANNOTATION_PREFIX) ||
     (key.startsWith(ACKNOWLEDGE_ANNOTATION_PREFIX) &&
       keys.includes(key.replace(ACKNOWLEDGE_ANNOTATION_PREFIX, ACKNOWLEDGED_BY_ANNOTATION_PREFIX)));

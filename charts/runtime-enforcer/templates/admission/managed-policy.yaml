@@ -32,7 +32,8 @@ spec:
       expression: >-
         request.operation != 'CREATE'
         && variables.before.metadata.?labels[?'runtimeenforcer.kubewarden.io/cluster-policy'].hasValue()
-    - name: isAcknowledgement
+    # Users acknowledge violations and request pauses through annotations. The admission policy `pause` checks a request.
+    - name: isRequest
       expression: >-
         request.operation == 'UPDATE'
         && ['spec', 'status'].all(f, variables.after[?f] == variables.before[?f])
@@ -41,6 +42,7 @@ spec:
         key.startsWith('runtimeenforcer.kubewarden.io/acknowledge-')
         || key.startsWith('runtimeenforcer.kubewarden.io/harmless-')
         || key.startsWith('runtimeenforcer.kubewarden.io/acknowledged-by-')
+        || key == 'runtimeenforcer.kubewarden.io/pause-request'
         || variables.after.metadata.?annotations[?key] == variables.before.metadata.?annotations[?key]))
     # All annotations of an object share 256 KiB. Half of that stays free for the temporary exceptions of the cluster policy.
     - name: leavesRoom
@@ -82,14 +84,14 @@ spec:
       message: only the controller sets the label runtimeenforcer.kubewarden.io/cluster-policy, which marks the copies of a cluster policy. Remove the label
       reason: Forbidden
     - expression: >-
-        !variables.isManaged || variables.isAcknowledgement || variables.isCopyOfExceptions
+        !variables.isManaged || variables.isRequest || variables.isCopyOfExceptions
         || variables.isRemovalOfAcknowledged || variables.isNamespaceDeletion
       messageExpression: >-
         'this policy is managed by ClusterWorkloadPolicy "'
         + variables.before.metadata.labels['runtimeenforcer.kubewarden.io/cluster-policy']
         + '", so it cannot be changed directly. Change the ClusterWorkloadPolicy, or ask its administrator for an exception'
       reason: Forbidden
-    - expression: '!variables.isManaged || !variables.isAcknowledgement || variables.leavesRoom'
+    - expression: '!variables.isManaged || !variables.isRequest || variables.leavesRoom'
       message: >-
         the copy of a cluster policy may have at most 400 annotations, with 120000 bytes in total. Each pending
         acknowledgement takes annotations, so shorten the reasons, or wait until the

@@ -95,6 +95,7 @@ webhooks:
           object.metadata.?annotations.orValue({}).exists(key,
           (oldObject == null || oldObject.metadata.?annotations[?key] != object.metadata.annotations[?key])
           && (key == 'runtimeenforcer.kubewarden.io/changed-by'
+          || key == 'runtimeenforcer.kubewarden.io/pause-request'
           || key.startsWith('runtimeenforcer.kubewarden.io/acknowledged-by-')
           || (key.startsWith('runtimeenforcer.kubewarden.io/acknowledge-')
           && key.replace('/acknowledge-', '/acknowledged-by-') in object.metadata.annotations))) == {{ eq $name "check" }}

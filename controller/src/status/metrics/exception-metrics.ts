@@ -13,6 +13,7 @@ import { Authorships } from '@runtime-enforcer/api/policy/exceptions/authorship'
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { withOnlyRequestedPauses } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import { Gauge, type Registry } from '@prometheus-io/client';
 
 const MS_PER_SECOND = 1_000;
@@ -98,11 +99,11 @@ function* writtenGroups(
   nowMs: number,
 ): Generator<ExceptionGroup> {
   for (const policy of policies()) {
-    if (managerOf(policy) !== undefined) continue;
-    const { metadata, spec } = policy;
+    const manager = managerOf(policy);
+    const { metadata, spec } = manager === undefined ? policy : withOnlyRequestedPauses(policy);
     yield {
       namespace: metadata.namespace,
-      policyName: metadata.name,
+      policyName: manager ?? metadata.name,
       spec,
       exceptions: activeIn(spec, nowMs),
     };

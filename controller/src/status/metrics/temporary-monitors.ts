@@ -8,6 +8,8 @@ import { findTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/te
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationAlert } from '@runtime-enforcer/api/status/violations/violation-alerts';
+import { requestedPausesOf } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 
 /**
  * The longest time that is assumed to pass between two scrapes by Prometheus. If a user ends a temporary exception for
@@ -59,7 +61,7 @@ export class TemporaryMonitors {
     let known = this.#previous.get(key);
     if (exception?.until !== undefined) {
       const { until } = exception;
-      const { user: author = '' } = this.#grantsOf(policy).of(exception, namespace);
+      const { user: author = '' } = this.#grantsOf(policy, exception).of(exception, namespace);
       known = { opening: { author, until }, coversUntilMs: Math.min(Date.parse(until), nowMs + SCRAPE_MS) };
     } else if (known === undefined || alert.lastMs > known.coversUntilMs) {
       return undefined;
@@ -68,10 +70,10 @@ export class TemporaryMonitors {
     return known.opening;
   }
 
-  #grantsOf(policy: WorkloadPolicy): Authorships {
+  #grantsOf(policy: WorkloadPolicy, exception: PolicyException): Authorships {
     const manager = managerOf(policy);
     const holder =
-      manager === undefined
+      manager === undefined || requestedPausesOf(policy).includes(exception)
         ? policy
         : this.#readClusterPolicies().find(({ metadata }) => metadata.name === manager);
     if (holder === undefined) return new Authorships(undefined);

@@ -70,6 +70,10 @@ export const GRANTED_BY_ANNOTATION = `${GROUP}/granted-by`;
  * written then. It covers only the exceptions that have an end time and no `since`.
  */
 export const GRANTED_AT_ANNOTATION = `${GROUP}/granted-at`;
+/** Policy annotation: a user's request to start or end temporary monitor mode. See pause-request.ts. */
+export const PAUSE_REQUEST_ANNOTATION = `${GROUP}/pause-request`;
+/** Policy annotation, set by the controller: like {@link GRANTED_BY_ANNOTATION}, for the exceptions from such requests. */
+export const PAUSED_BY_ANNOTATION = `${GROUP}/paused-by`;
 
 /**
  * The key of both a policy annotation, which holds the temporary exceptions as JSON, and a policy label, which holds a

@@ -14,6 +14,7 @@ import { MemoryWatch } from './memory-watch.ts';
 import type { Webhook } from './memory-webhooks.ts';
 
 const ACCESS_REVIEW = /^\/apis\/authorization\.k8s\.io\/v1\/(self)?subjectaccessreviews$/;
+const USER_REVIEW = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
 /** That of `createApiClient`. */
 const REQUEST_TIMEOUT_MS = 30_000;
 
@@ -58,8 +59,9 @@ export class MemoryApi {
   /** Called before and after each request takes effect. The client receives any error that it throws. */
   intercept: (moment: Moment, request: ApiRequest, username: string) => void | Promise<void> = () =>
     undefined;
-  /** Answers access reviews. */
-  authorize: (username: string, attributes: Readonly<Record<string, string>>) => boolean = () => true;
+  /** Answers access reviews. By default, users have Kubernetes' own verbs, and not the custom verb `pause`. */
+  authorize: (username: string, attributes: Readonly<Record<string, string>>) => boolean = (_, { verb }) =>
+    verb !== 'pause';
 
   readonly #server: MemoryServer;
   readonly #holds = new Set<Hold>();
@@ -146,6 +148,7 @@ export class MemoryApi {
     try {
       if ((request.method ?? 'GET') === 'GET') response = this.#server.read(sent);
       else if (ACCESS_REVIEW.test(request.path)) response = this.#reviewAccess(sent, username);
+      else if (request.path === USER_REVIEW) response = { status: { userInfo: { username, groups } } };
       else {
         const warn = (text: string): void => void warnings.add(text);
         const { webhooks, enforcesSchemas } = this;

@@ -1,8 +1,12 @@
 // Reads who created an exception, and when. The admission webhook records both in annotations of the policy.
-import { GRANTED_AT_ANNOTATION, GRANTED_BY_ANNOTATION } from '../../resources/api-names.ts';
+import {
+  GRANTED_AT_ANNOTATION,
+  GRANTED_BY_ANNOTATION,
+  PAUSED_BY_ANNOTATION,
+} from '../../resources/api-names.ts';
 import type { ObjectMeta } from '../../resources/object-meta.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
-import { readExceptionAuthors } from './exception-list.ts';
+import { readAllAuthors, readExceptionAuthors } from './exception-list.ts';
 import { exceptionKey } from './exceptions.ts';
 
 /** Who created an exception, and when. A field is undefined if it was not recorded. */
@@ -17,10 +21,11 @@ export class Authorships {
   readonly #times: ReadonlyMap<unknown, string>;
 
   /**
-   * @param holder the policy in which users wrote the exceptions. For a cluster policy's copy, pass the cluster policy.
+   * @param holder the policy in which users wrote the exceptions. For a cluster policy's copy, pass the cluster policy,
+   * unless the exception is one of the copy's requested pauses.
    */
   constructor(holder: { readonly metadata: Pick<ObjectMeta, 'annotations'> } | undefined) {
-    this.#users = readExceptionAuthors(holder?.metadata.annotations.get(GRANTED_BY_ANNOTATION));
+    this.#users = readAllAuthors((key) => holder?.metadata.annotations.get(key));
     this.#times = readExceptionAuthors(holder?.metadata.annotations.get(GRANTED_AT_ANNOTATION));
   }
 
@@ -47,6 +52,6 @@ export class Authorships {
 export function pickAuthorAnnotations(
   annotations: Readonly<Record<string, string>> = {},
 ): Record<string, string> {
-  const names: readonly string[] = [GRANTED_BY_ANNOTATION, GRANTED_AT_ANNOTATION];
+  const names: readonly string[] = [GRANTED_BY_ANNOTATION, GRANTED_AT_ANNOTATION, PAUSED_BY_ANNOTATION];
   return Object.fromEntries(Object.entries(annotations).filter(([name]) => names.includes(name)));
 }

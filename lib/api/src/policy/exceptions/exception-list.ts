@@ -1,4 +1,4 @@
-import { GRANTED_BY_ANNOTATION } from '../../resources/api-names.ts';
+import { GRANTED_BY_ANNOTATION, PAUSED_BY_ANNOTATION } from '../../resources/api-names.ts';
 import { toUserName } from '../../resources/authors.ts';
 import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
@@ -24,7 +24,7 @@ export function listExceptions(
   nowMs: number,
 ): ListedException[] {
   const { metadata, spec } = policy;
-  const grants = readExceptionAuthors(metadata.annotations.get(GRANTED_BY_ANNOTATION));
+  const grants = readAllAuthors((key) => metadata.annotations.get(key));
   const namespace = 'namespace' in metadata ? { namespace: metadata.namespace } : undefined;
   const ofTrial = new Set('trial' in spec ? spec.trial.exceptions : []);
   return [...(spec.exceptions ?? []), ...ofTrial].map((exception) => {
@@ -62,6 +62,16 @@ export function recordExceptionAuthors(
   );
   byUser.delete(undefined);
   return byUser.size === 0 ? undefined : JSON.stringify(Object.fromEntries(byUser));
+}
+
+/** Returns the users who wrote or requested the exceptions of a policy, by {@link exceptionKey}. */
+export function readAllAuthors(
+  annotationOf: (key: string) => string | undefined,
+): ReadonlyMap<unknown, string> {
+  const lists = [GRANTED_BY_ANNOTATION, PAUSED_BY_ANNOTATION].map((key) =>
+    readExceptionAuthors(annotationOf(key)),
+  );
+  return new Map(lists.flatMap((authors) => [...authors]));
 }
 
 /**
