@@ -72,9 +72,15 @@ function isApiError(error: Error): error is ApiError {
   );
 }
 
-function apiErrorText({ code, reason, serverMessage, message }: ApiError): ErrorText {
+/** Whether the API server has refused a write because a webhook of the controller did not answer. */
+export function isControllerUnreachable({ serverMessage }: ApiError): boolean {
+  return OWN_WEBHOOK_FAILURE.test(serverMessage);
+}
+
+function apiErrorText(error: ApiError): ErrorText {
+  const { code, reason, serverMessage, message } = error;
   const shown = reason === '' ? String(code) : reason;
-  if (OWN_WEBHOOK_FAILURE.test(serverMessage)) {
+  if (isControllerUnreachable(error)) {
     return serverError(
       shown,
       serverMessage,
@@ -129,6 +135,7 @@ function findUserRole(verb: string, resource: string): string {
   if (resource === 'clusterworkloadpolicies')
     return isRead ? 'cluster-policy-viewer' : 'cluster-policy-writer';
   if (isRead) return 'viewer';
+  if (verb === 'pause') return 'on-call';
   if (verb === 'update' || verb === 'patch') return 'operator';
   return verb === 'create' && resource === 'workloadpolicies' ? 'operator' : 'policy-writer';
 }

@@ -248,7 +248,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         summary: 'Remove the policy of some namespaces, or only stop it from denying',
         lead: 'Without options, the command deletes the policy that "protect namespace" created, with its exceptions and its violations.',
         details:
-          "If you wrote the namespace's policy for all pods yourself, under another name, the command keeps that policy, and only stops it from applying to all pods. It also keeps a policy that pods name in their label.\n\nA cluster policy and the policies of workloads stay in force, except with --for. That option switches the policies of the namespace to monitor mode until the time has passed, as far as your permissions let you edit those policies.\n\nWithout --for, the command asks for confirmation on a terminal. With --mode or --for, it waits until the nodes have loaded the change.",
+          "If you wrote the namespace's policy for all pods yourself, under another name, the command keeps that policy, and only stops it from applying to all pods. It also keeps a policy that pods name in their label.\n\nA cluster policy and the policies of workloads stay in force, except with --for. That option switches the policies of the namespace to monitor mode until the time has passed, as far as your permissions let you edit or pause those policies.\n\nWithout --for, the command asks for confirmation on a terminal. With --mode or --for, it waits until the nodes have loaded the change.",
         operands: [{ ...NAMESPACE, repeated: true }],
         options: [
           RELAX,
@@ -278,7 +278,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         summary: 'Unbind workloads from their policies, or only stop the denials',
         lead: 'Without options, the command removes the policy label from each workload, which replaces the pods. The policy is kept, and is switched to monitor mode. If you name no workload, the command changes every workload of the namespace.',
         details:
-          'The policies of the cluster and of the namespace stay in force, except with --for. That option puts only this workload into monitor mode for the time that you give, in every policy that you have permission to edit. Neither --for nor --mode monitor replaces a pod.\n\nWithout --for, the command first shows its plan, with the workloads that it leaves out, and asks for confirmation.',
+          'The policies of the cluster and of the namespace stay in force, except with --for. That option puts only this workload into monitor mode for the time that you give, in every policy that you have permission to edit or pause. Neither --for nor --mode monitor replaces a pod.\n\nWithout --for, the command first shows its plan, with the workloads that it leaves out, and asks for confirmation.',
         operands: [{ ...WORKLOADS, completes: 'boundWorkloads' }],
         options: [RELAX, OPEN_FOR, MONITOR_REASON, ...ROLLOUT],
         mainOptions: ['--for', '--reason', '--mode', '--dry-run'],

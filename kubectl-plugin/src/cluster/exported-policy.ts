@@ -10,6 +10,8 @@ import {
   EVIDENCE_ANNOTATION,
   GRANTED_AT_ANNOTATION,
   GRANTED_BY_ANNOTATION,
+  PAUSE_REQUEST_ANNOTATION,
+  PAUSED_BY_ANNOTATION,
 } from '@runtime-enforcer/api/resources/api-names';
 import type { PlainObject } from '@runtime-enforcer/api/resources/plain-object';
 import { withStoredExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
@@ -38,6 +40,8 @@ const HISTORY = [
   EVIDENCE_ANNOTATION,
   GRANTED_AT_ANNOTATION,
   GRANTED_BY_ANNOTATION,
+  PAUSE_REQUEST_ANNOTATION,
+  PAUSED_BY_ANNOTATION,
 ];
 /** Default values that an export leaves out, because the API server fills them in again. */
 const DEFAULTS = new Map<string, unknown>([

@@ -5,6 +5,7 @@ import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exception
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { SWITCHES } from '@runtime-enforcer/api/resources/rule-settings';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
+import { withOnlyRequestedPauses } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import { formatRelative } from '../base/duration.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import {
@@ -79,7 +80,9 @@ export const exceptions: RunCommand = async ({ terminal, connect, now }, _operan
     ...sources
 
       .filter(({ metadata }) => namespace === undefined || managers.has(metadata.name)),
-    ...policies.filter((each) => ofCluster === undefined || managerOf(each) === undefined),
+    ...policies.map((each) =>
+      ofCluster === undefined || managerOf(each) === undefined ? each : withOnlyRequestedPauses(each),
+    ),
   ];
   for (const { metadata, exceptionProblem } of holders) {
     if (exceptionProblem !== undefined)

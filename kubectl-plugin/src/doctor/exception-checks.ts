@@ -12,6 +12,7 @@ import { isClusterPause } from '@runtime-enforcer/api/resources/temporary-except
 import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { withOnlyRequestedPauses } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import { describeEnd } from '../base/duration.ts';
 import { clusterWords } from '../plans/protect/namespace-policy.ts';
 import { clusterPolicyOf, isNamespaced, isParsed, orError } from '../cluster/objects.ts';
@@ -36,7 +37,11 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
     ...itemsOf(clusterPolicies).map(orError(clusterPolicyOf)).filter(isParsed),
     ...itemsOf(policies).filter((each) => !clusterPolicies.ok || managerOf(each) === undefined),
   ];
-  const hasExceptions = holders.some(({ spec }) => (spec.exceptions ?? []).length > 0);
+  // The pauses that users have requested are stored only in the copies, so the cluster policies do not show them.
+  const copies = itemsOf(policies)
+    .filter((each) => clusterPolicies.ok && managerOf(each) !== undefined)
+    .map(withOnlyRequestedPauses);
+  const hasExceptions = [...holders, ...copies].some(({ spec }) => (spec.exceptions ?? []).length > 0);
   const containers =
     hasExceptions && boundPods.ok && policies.ok ? listCheckedContainers(namespaces.all) : undefined;
   const findings: Finding[] = [];
@@ -66,6 +71,10 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
       message: `The policy has ${counted(unused.length, 'exception')} that no running container matches: ${[...new Set(unused.map(describeScope))].join(', ')}. Such an exception may be misspelled, or no longer needed. To list the exceptions:`,
       repair: listCommand(isNamespaced(policy) ? policy.metadata.namespace : undefined),
     });
+  }
+  for (const copy of copies) {
+    const current = listExceptions(copy, nowMs).filter((each) => !each.hasEnded);
+    findings.push(...current.map((each) => describeOpening(copy, each, containers ?? new Map(), nowMs)));
   }
   return findings;
 }

@@ -13,7 +13,7 @@ import { poll } from '../base/poll.ts';
 import { confirm, isWarning, type Note, printLine, type Terminal, writeNote } from '../base/terminal.ts';
 import type { CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { withGitWarnings } from '../cluster/git-managers.ts';
-import { type Batch, type Plan, type PlanStep, type Wait, SKIPPED } from './plan.ts';
+import { type Batch, type Plan, type PlanStep, type Wait, REQUESTED, SKIPPED } from './plan.ts';
 
 /** How long a command waits for its change before it prints progress. */
 const QUIET_MS = 2_000;
@@ -163,7 +163,7 @@ async function takeSteps(
     } else {
       const isSent = isReal || (dryRun === 'server' && step.isDependent !== true);
       const response = isSent ? await step.write?.() : undefined;
-      if (response === SKIPPED) continue;
+      if (response === SKIPPED || (response === REQUESTED && isReal)) continue;
       step.show?.(response);
       const { done, would } = step;
       print(terminal, isReal ? done : (would ?? done?.map((line) => prose`${line} (${dryRun} dry run)`)));

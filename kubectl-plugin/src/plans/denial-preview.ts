@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 import { allRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
-import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toUpdatedSpec } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
@@ -36,9 +36,7 @@ export function listCopyChanges(
   copies: readonly WorkloadPolicy[],
   next: ClusterWorkloadPolicy,
 ): PolicyChange[] {
-  return copies
-    .filter((copy) => !isTrial(copy))
-    .map((copy) => [copy, toPolicyCopy(next, copy.metadata.namespace).spec]);
+  return copies.filter((copy) => !isTrial(copy)).map((copy) => [copy, toUpdatedSpec(copy, next)]);
 }
 
 /**

@@ -67,6 +67,8 @@ export type PlanStep = Write | Wait | Batch | Outcome;
 
 /** A step's `write` returns this symbol if it made no change. The plan then continues without reporting the step. */
 export const SKIPPED = Symbol('skipped');
+/** A step's `write` returns this symbol if it has only asked for the change. A later wait reports the change, except in a dry run. */
+export const REQUESTED = Symbol('requested');
 
 /** A step of a plan that sends a request, prints some lines, or does both. */
 export interface Write {

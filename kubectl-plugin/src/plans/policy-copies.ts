@@ -1,11 +1,7 @@
 // Checks whether the controller has brought the copies of a cluster policy up to date in its namespaces.
 import { isDeepStrictEqual } from 'node:util';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
-import {
-  selectClusterPolicies,
-  toPolicyCopy,
-  toTrialPolicy,
-} from '@runtime-enforcer/api/policy/cluster-policy';
+import { selectClusterPolicies, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
@@ -16,6 +12,7 @@ import {
   withStoredExceptions,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { toUpdatedSpec } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
@@ -34,17 +31,18 @@ import { listPolicyCopies } from '../cluster/policy-lookup.ts';
  * cannot parse one of the two, only their temporary exceptions are compared.
  */
 export function isCopyOf(managed: WorkloadPolicy, source: ClusterWorkloadPolicy): boolean {
-  const toCopy = isTrial(managed) ? toTrialPolicy : toPolicyCopy;
-  const wanted = toCopy(source, managed.metadata.namespace);
+  const wanted = isTrial(managed)
+    ? toTrialPolicy(source, managed.metadata.namespace)?.spec
+    : toUpdatedSpec(managed, source);
   if (!isReadable(source) || !isReadable(managed))
-    return temporaryDigestOf(wanted?.spec ?? {}) === temporaryDigestOf(managed.spec);
-  return wanted?.spec.mode === managed.spec.mode && policyDigest(wanted.spec) === policyDigest(managed.spec);
+    return temporaryDigestOf(wanted ?? {}) === temporaryDigestOf(managed.spec);
+  return wanted?.mode === managed.spec.mode && policyDigest(wanted) === policyDigest(managed.spec);
 }
 
 /** Returns a copy as it will be once the controller has updated it from the cluster policy `source`. */
 export function toUpdatedCopy(copy: WorkloadPolicy, source: KubeObject): WorkloadPolicy {
   if (isTrial(copy)) return copy;
-  return { ...copy, spec: toPolicyCopy(clusterPolicyOrOutlineOf(source), copy.metadata.namespace).spec };
+  return { ...copy, spec: toUpdatedSpec(copy, clusterPolicyOrOutlineOf(source)) };
 }
 
 /**
@@ -53,7 +51,7 @@ export function toUpdatedCopy(copy: WorkloadPolicy, source: KubeObject): Workloa
  */
 export function toCopyChange(source: ClusterWorkloadPolicy): Change {
   return (copy) => {
-    const stored = toStoredExceptions(toPolicyCopy(source, copy.metadata.namespace ?? '').spec.exceptions);
+    const stored = toStoredExceptions(toUpdatedSpec(policyOrOutlineOf(copy), source).exceptions);
     if (isDeepStrictEqual(storedExceptionsOf(copy.metadata), stored)) return undefined;
     return { ...copy, metadata: withStoredExceptions(copy.metadata, stored) };
   };

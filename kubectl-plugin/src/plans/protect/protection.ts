@@ -20,6 +20,7 @@ import {
 import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
+import { toUpdatedSpec } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import { kubectl, plugin } from '../../base/command.ts';
 import { prose, type Prose } from '../../base/prose.ts';
 import { RECORDING_COST } from '../../advice/adviser.ts';
@@ -413,8 +414,8 @@ function describeTrialSteps(scope: readonly string[]): readonly Prose[] {
 function toTargets(policy: ClusterWorkloadPolicy, namespaces: readonly Namespace[]): PolicyWrite['targets'] {
   return namespaces.map((state) => {
     const { clusterWide } = summarizePolicies(state.policies);
-    const managed = toPolicyCopy(policy, state.name);
-    return { namespace: state, policy: clusterWide ? { ...clusterWide, spec: managed.spec } : managed };
+    if (clusterWide === undefined) return { namespace: state, policy: toPolicyCopy(policy, state.name) };
+    return { namespace: state, policy: { ...clusterWide, spec: toUpdatedSpec(clusterWide, policy) } };
   });
 }
 

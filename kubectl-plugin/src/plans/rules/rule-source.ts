@@ -3,6 +3,10 @@
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyCopy, toTrialPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import {
+  requestedPausesOf,
+  withRequestedPauses,
+} from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Connection } from '../../cluster/connection.ts';
 import {
@@ -74,8 +78,12 @@ export function toChangedPolicy(
   const { spec } =
     (part === 'trial' ? toTrialPolicy(source, namespace) : undefined) ?? toPolicyCopy(source, namespace);
   const all = part === 'trial' ? (source.spec.trial?.exceptions ?? []) : source.spec.exceptions;
+  const pauses = reach === 'all' ? [] : requestedPausesOf(policy);
   return {
-    policy: { metadata: policy.metadata, spec },
-    exceptions: all.filter((each) => (each.namespace ?? namespace) === namespace),
+    policy: { metadata: policy.metadata, spec: withRequestedPauses(spec, pauses) },
+    exceptions: [
+      ...all.filter((each) => (each.namespace ?? namespace) === namespace),
+      ...pauses.map((each) => ({ namespace, ...each })),
+    ],
   };
 }

@@ -6,7 +6,7 @@ import { setTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exc
 import { hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { isClusterPause, temporaryDigestOf } from '@runtime-enforcer/api/resources/temporary-exceptions';
-import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toUpdatedSpec } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { prose } from '../../base/prose.ts';
 import { plugin } from '../../base/command.ts';
@@ -115,8 +115,7 @@ function planCopies({ client, title, get }: ObjectHandle): Write {
 async function listOutdatedCopies(client: Connection['client'], source: ClusterWorkloadPolicy) {
   return (await listCopies(client, source.metadata.name))?.filter(
     (copy) =>
-      !isTrial(copy) &&
-      temporaryDigestOf(copy.spec) !== temporaryDigestOf(toPolicyCopy(source, copy.metadata.namespace).spec),
+      !isTrial(copy) && temporaryDigestOf(copy.spec) !== temporaryDigestOf(toUpdatedSpec(copy, source)),
   );
 }
 

@@ -32,6 +32,7 @@ import {
   CLUSTER_POLICIES,
   PODS,
   POLICIES,
+  policyOrOutlineOf,
   type ObjectHandle,
 } from '../../cluster/objects.ts';
 import { toTemporaryChange } from '../../rules/policy-exceptions.ts';
@@ -40,18 +41,22 @@ import { toCopyChange } from '../policy-copies.ts';
 import { clusterWords } from '../protect/namespace-policy.ts';
 import { isControllerDown } from '../../cluster/components.ts';
 import { findMissingCopies, isMissingCopy } from './missing-copies.ts';
+import { requestPause, type SentRequest } from './pause-request.ts';
 import { awaitEdit } from '../exception-waits.ts';
+import { awaitPolicy, createControllerTimeout } from '../waits.ts';
 import {
   saying,
   toWarnings,
   type Plan,
   type Wait,
   type Write,
+  REQUESTED,
   SKIPPED,
   reporting,
   tryingAll,
 } from '../plan.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import { requestedPausesOf } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
 import { type PolicyChange, warnOfChanges } from '../denial-preview.ts';
 import { monitorCommand } from '../../views/advice/release-steps.ts';
@@ -155,7 +160,11 @@ export async function planTemporaryMonitor(
       const isEnforced = !isReadable(policy) || hasProtectMode(policy.spec);
       const isAffected = isClosing ? openings.some((each) => isSameScope(each, place)) : isEnforced;
       if (!isReadable(policy) && isClosing) notes.push(describeUnseen(policy));
-      if (isAffected) parts.push(new PolicyOpening(connection, policy, { ...place, ...opening }));
+      if (isAffected) {
+        const wanted = { ...place, ...opening };
+        for (const task of listTasks(policy, wanted, openings))
+          parts.push(new PolicyOpening(connection, policy, wanted, task));
+      }
       if (isAffected && isClosing) {
         const isEnded = exceptionsOf(policy).map(
           (each) => isTemporaryMonitor(each) && isSameScope(each, place),
@@ -182,12 +191,15 @@ export async function planTemporaryMonitor(
     if (forbidden.length === 0) return undefined;
     const subjects = new Set(forbidden.map((part) => part.subject));
     const permissions = Array.from(
-      new Set(forbidden.map((part) => part.resource)),
+      new Set(forbidden.flatMap((part) => part.resources)),
       (resource) => `to update ${resource}, which is in ${describeUserRole('update', resource)}`,
     );
+    const onCall = forbidden.every((part) => part.task !== 'end')
+      ? `. The verb pause is enough too, which is in ${describeUserRole('pause', POLICIES.plural)}`
+      : '';
     return new PluginError(
       `you may not change ${[...subjects].join(', nor ')}, which still ${isClosing ? 'only reports' : 'denies'}`,
-      `the same command must be run by a user who has the permission ${permissions.join(', and ')}`,
+      `the same command must be run by a user who has the permission ${permissions.join(', and ')}${onCall}`,
     );
   };
   return {
@@ -198,6 +210,7 @@ export async function planTemporaryMonitor(
         ...parts.map((part) => part.planWrite()),
         ...parts.flatMap((part) => part.planCopy() ?? []),
       ]),
+      ...parts.map((part) => part.planAnswer()),
       ...parts.map((part) => part.planWait()),
       { findFailure },
     ],
@@ -206,6 +219,41 @@ export async function planTemporaryMonitor(
       : [
           prose`The temporary monitor mode ends by itself. To end it now: ${plugin`unprotect ${scope} --for 0`}`,
         ],
+  };
+}
+
+/**
+ * What a command does in one policy. A pause that a user with the verb `pause` has requested is ended by a task of its
+ * own, because it is stored in the namespace even for a cluster policy, and because such a user may end nothing else.
+ */
+type Task = 'start' | 'end' | 'endRequested';
+
+/** @param openings the policy's current temporary monitor modes, of all workloads */
+function listTasks(
+  policy: WorkloadPolicy,
+  wanted: MonitorScope & Opening,
+  openings: readonly PolicyException[],
+): Task[] {
+  if (wanted.until !== undefined) return ['start'];
+  const requested = requestedPausesOf(policy).filter(
+    (each) =>
+      isSameScope({ ...each, namespace: policy.metadata.namespace }, wanted) &&
+      !hasEnded(each, clusterNowMs()),
+  );
+  const tasks: Task[] = [];
+  if (requested.length > 0) tasks.push('endRequested');
+  if (openings.filter((each) => isSameScope(each, wanted)).length > requested.length) tasks.push('end');
+  return tasks;
+}
+
+/** Returns the change that removes the requested pause of a workload or a namespace from a WorkloadPolicy. */
+function toRequestedEnd(scope: MonitorScope): Change {
+  return (object) => {
+    const keys = requestedPausesOf(policyOrOutlineOf(object)).map(exceptionKey);
+    const isRequested = ({ namespace: _own, ...stored }: PolicyException) =>
+      keys.includes(exceptionKey(stored));
+    const isEnded = (each: PolicyException) => isSameScope(each, scope) && isRequested(each);
+    return toTemporaryChange((exceptions) => exceptions.filter((each) => !isEnded(each)))(object);
   };
 }
 
@@ -297,10 +345,11 @@ export function findMonitorEnd(
 class PolicyOpening {
   /** Names the policy and the workload or namespace in messages. */
   readonly subject: string;
-  /** The resource that the user must be allowed to update. */
-  readonly resource: string;
+  /** The resources that the user must be allowed to update. */
+  readonly resources: readonly string[];
   /** Whether the policy may deny programs in the workload or namespace before this command. */
   readonly isDenying: boolean;
+  readonly task: Task;
   readonly #opening: MonitorScope & Opening;
   /** The WorkloadPolicy in the namespace, which may be the copy of a cluster policy. */
   readonly #own: ObjectHandle;
@@ -308,42 +357,60 @@ class PolicyOpening {
   readonly #source: ObjectHandle;
   readonly #change: Change;
   readonly #isCopyMissing: boolean;
+  readonly #hasRequestedPauses: boolean;
   /**
    * The policy that the API server returned for the update. It is `unsent` until the update has been sent, and
    * `forbidden` if the user may not update the policy.
    */
   #outcome: KubeObject | 'unsent' | 'forbidden' = 'unsent';
+  /** Set if the user may not update the policy, and has asked the controller to make the change instead. */
+  #request: SentRequest | undefined;
 
-  constructor(connection: Connection, policy: WorkloadPolicy, opening: MonitorScope & Opening) {
+  constructor(connection: Connection, policy: WorkloadPolicy, opening: MonitorScope & Opening, task: Task) {
     const { name, namespace } = policy.metadata;
     const manager = managerOf(policy);
+    this.task = task;
     this.#opening = opening;
     this.#isCopyMissing = isMissingCopy(policy);
-    this.resource = (manager === undefined ? POLICIES : CLUSTER_POLICIES).plural;
+    this.#hasRequestedPauses = requestedPausesOf(policy).length > 0;
+    const resources = new Set([manager === undefined ? POLICIES.plural : CLUSTER_POLICIES.plural]);
+    if (task === 'endRequested') resources.add(POLICIES.plural);
+    this.resources = [...resources];
     this.isDenying = mayDeny(policy.spec, opening.workload, clusterNowMs());
     const own = objectAt({ ...connection, namespace }, POLICIES, name);
-    this.#source = manager === undefined ? own : objectAt(connection, CLUSTER_POLICIES, manager);
-    this.#own = manager === undefined ? own : { ...own, title: this.#source.title + inNamespace(namespace) };
-    this.#change = toTemporaryChange((exceptions) =>
-      setTemporaryMonitor(exceptions, opening, clusterNowMs()),
-    );
-    this.subject = `${this.#source.title} for ${describeScope(opening)}`;
+    const holder = manager === undefined ? own : objectAt(connection, CLUSTER_POLICIES, manager);
+    this.#own = manager === undefined ? own : { ...own, title: holder.title + inNamespace(namespace) };
+    this.#source = task === 'endRequested' ? this.#own : holder;
+    this.#change =
+      task === 'endRequested'
+        ? toRequestedEnd(opening)
+        : toTemporaryChange((exceptions) => setTemporaryMonitor(exceptions, opening, clusterNowMs()));
+    this.subject = `${holder.title} for ${describeScope(opening)}`;
   }
 
   get isForbidden(): boolean {
-    return this.#outcome === 'forbidden';
+    return this.#outcome === 'forbidden' && this.#request === undefined;
   }
 
   planWrite(): Write {
     const write = async () => {
       this.#outcome = (await this.#source.update(this.#change).catch(ignoreForbidden)) ?? 'forbidden';
-      return this.isForbidden ? SKIPPED : this.#outcome;
+      if (this.#outcome !== 'forbidden') return this.#outcome;
+      if (this.task !== 'end' && !this.#isCopyMissing) {
+        const { namespace: _own, since: _now, ...wanted } = this.#opening;
+        this.#request = await requestPause(this.#own, wanted);
+      }
+      return this.isForbidden ? SKIPPED : REQUESTED;
     };
+    return { write, ...this.#report };
+  }
+
+  get #report(): Pick<Write, 'done' | 'would'> {
     const { until } = this.#opening;
     if (until === undefined)
-      return { write, ...reporting('Ended', 'end', `the temporary monitor mode of ${this.subject}`) };
+      return reporting('Ended', 'end', `the temporary monitor mode of ${this.subject}`);
     const what = `${this.subject} to monitor mode until ${describeEnd(until, clusterNowMs())}`;
-    return { write, ...reporting('Switched', 'switch', what) };
+    return reporting('Switched', 'switch', what);
   }
 
   /**
@@ -369,13 +436,27 @@ class PolicyOpening {
     return { write, isDependent: true };
   }
 
+  /** Returns the step that waits for the controller to carry out a request. Until then, nothing has been changed. */
+  planAnswer(): Wait {
+    const pending = `the controller has not carried out your request for ${this.#own.title} yet`;
+    return {
+      isRequired: true,
+      check: async (attempt) => {
+        if (this.#request === undefined) return { done: [] };
+        if (await this.#request.isCarriedOut(attempt)) return { done: this.#report.done ?? [] };
+        return { pending, timeout: createControllerTimeout(pending) };
+      },
+    };
+  }
+
   planWait(): Wait {
     const opening = this.#opening;
     // The wait fails if the new exception has disappeared from the policy. But an exception with a short duration can
     // simply expire during the wait, so do not count an expired exception as missing.
     const isMissing: Change = (object) =>
       hasEnded(opening, clusterNowMs()) ? undefined : this.#change(object);
-    const { check } = awaitEdit({
+    const loading = awaitPolicy(this.#own, { scopes: [opening], isQuiet: true });
+    const edit = awaitEdit({
       policy: this.#own,
       source: this.#source,
       change: isMissing,
@@ -393,10 +474,29 @@ class PolicyOpening {
           const cause = `the namespace has no copy of ${this.#source.title}`;
           return { done: [`The nodes apply the change, but cannot confirm that, because ${cause}.`] };
         }
-        const progress = await check(attempt);
+        const progress = await (this.#request === undefined ? edit : loading).check(attempt);
         if (!('done' in progress)) return progress;
-        return { ...progress, done: [message] };
+        const longer = await this.#describeLonger();
+        return { notes: [...(progress.notes ?? []), ...toWarnings(longer)], done: [message] };
       },
     };
+  }
+
+  /**
+   * Warns if the same workload or namespace stays in monitor mode beyond the new end. That happens because a requested
+   * pause and an administrator's exception do not always replace each other.
+   */
+  async #describeLonger(): Promise<Prose[]> {
+    const { until } = this.#opening;
+    if (until === undefined || (this.#request === undefined && !this.#hasRequestedPauses)) return [];
+    const policy = policyOrOutlineOf(await this.#own.get());
+    const { namespace } = policy.metadata;
+    return (policy.spec.exceptions ?? [])
+      .filter((each) => isTemporaryMonitor(each) && isSameScope({ namespace, ...each }, this.#opening))
+      .filter((each) => !hasEnded(each, Date.parse(until)))
+      .map(
+        (each) =>
+          `another exception keeps ${describeScope(this.#opening)} in monitor mode until ${each.until}`,
+      );
   }
 }

@@ -36,6 +36,7 @@ const entry = { ...place, container: dnsLabel, executable: argument };
 const rulesName: Check<string> = (input, at, findings) =>
   input === OTHER_CONTAINERS ? OTHER_CONTAINERS : dnsLabel(input, at, findings);
 const workloadKind = text({ max: 63, pattern: /^[A-Za-z]\w*$/, expected: 'the kind of a workload' });
+const namedWorkload = object({ kind: workloadKind, name: objectName() }, {});
 const ids = list(wholeNumber({ min: 0 }), { max: MAX_VIOLATION_RECORDS });
 
 const allowingPolicy = object(
@@ -69,13 +70,18 @@ const CHECKS = {
     { namespace: dnsLabel, trial: flag },
   ),
   /**
+   * Starts or renews the temporary monitor mode of a workload, or of the whole namespace if `workload` is absent. `time`
+   * is a duration such as `1h`, and `isManaged` says that a cluster policy applies.
+   */
+  pause: object(
+    { namespace: dnsLabel, isManaged: flag, time: text({ max: 16 }) },
+    { workload: namedWorkload, reason: argument },
+  ),
+  /**
    * Ends the temporary monitor mode of a workload, or of the whole namespace if `workload` is absent. `isManaged` says
    * that one of the exceptions to be removed is in a cluster policy.
    */
-  closeOpening: object(
-    { namespace: dnsLabel, isManaged: flag },
-    { workload: object({ kind: workloadKind, name: objectName() }, {}) },
-  ),
+  closeOpening: object({ namespace: dnsLabel, isManaged: flag }, { workload: namedWorkload }),
   /** Ends the temporary monitor mode of all namespaces of the cluster policy `name`. */
   endClusterPause: object({ name: objectName() }, {}),
   promote: object({ ...place, mode }, { restrict: flag }),

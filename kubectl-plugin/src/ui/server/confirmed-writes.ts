@@ -27,12 +27,14 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { diffArrays } from 'diff';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { DiffLine, Outcome } from './actions.ts';
+import { isReviewPath } from '../../cluster/access-reviews.ts';
 import { findBuiltInWorkload, templatePolicy } from '../../cluster/workloads.ts';
 import { clusterPolicyOf, policyOf, proposalOf, PROPOSALS } from '../../cluster/objects.ts';
 import { recordOf, textOf, textsOf, uncheckedPolicy } from '../../base/kube-types.ts';
 
 /** The number of unchanged lines that a diff shows before and after each change. */
 const CONTEXT_LINES = 8;
+const NEW_TIME = /(?<=(?:since|until|time)(?:=|: ['"]?))\d{4}-[\d-]+T[\d:]+Z/g;
 
 /**
  * Says whether an action is previewed or applied. `changes` holds the digests of the writes that the user confirmed.
@@ -92,6 +94,7 @@ export class WriteGuard {
     const { method = 'GET', path } = request;
     if (this.#signal.aborted) throw new StoppedError();
     if (method === 'GET') return await this.#read(request);
+    if (isReviewPath(path)) return await this.#inner.request(request);
     if (this.#isHandover(request))
       return this.#phase.kind === 'preview' ? request.body : await this.#inner.request(request);
 
@@ -100,7 +103,10 @@ export class WriteGuard {
     // `unprotect namespace` first updates a policy and then deletes it. Only the deletion is worth showing. Its digest
     // leaves out the lines, because the preview does not store the update, and so deletes other lines.
     if (isDeletion) for (const earlier of this.#diffs.values()) if (earlier.path === path) earlier.lines = [];
-    const digest = hash('sha256', JSON.stringify([method, path, isDeletion || lines.filter(isChanged)]));
+    const digest = hash(
+      'sha256',
+      JSON.stringify([method, path, isDeletion || lines.filter(isChanged).map(withoutNewTime)]),
+    );
     this.#diffs.set(digest, { path, lines });
     if (this.#phase.kind === 'preview') return await this.#preview(request);
     // The preview did not show this write, so the object has changed since. For example, a proposal can learn a path
@@ -183,12 +189,20 @@ function describeObject(json: unknown): string {
  * @param before the version of the object that the write replaces
  */
 function diffOfWrite({ method, body }: ApiRequest, before: unknown): readonly DiffLine[] {
-  if (method === 'PATCH') return compare([], toLines({ spec: uncheckedPolicy(body).spec }));
+  if (method === 'PATCH') {
+    const { spec } = uncheckedPolicy(body);
+    return compare([], spec === undefined ? annotationLines(before, body) : toLines({ spec }));
+  }
   const label = textOf(uncheckedPolicy(body).metadata?.labels?.[PROMOTE_LABEL]);
   const promotion = decidePromotion({ ...recordOf(body), status: undefined }, label);
   if (promotion.action === 'create') return compare([], policyLines(promotion.policy));
   const diff = compare(objectLines(before), objectLines(body));
   return diff.some(isChanged) ? diff : compare([], annotationLines(before, body));
+}
+
+/** Removes the start and the end of a new temporary monitor mode from a line, because both move on after the preview. */
+function withoutNewTime({ change, text }: DiffLine): DiffLine {
+  return { change, text: change === 'added' ? text.replaceAll(NEW_TIME, '') : text };
 }
 
 export function isChanged({ change }: DiffLine): boolean {

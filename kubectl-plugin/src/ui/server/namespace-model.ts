@@ -46,7 +46,7 @@ export interface ShownWorkload extends AdvisedWorkload {
 /** A temporary monitor mode from `unprotect --for`. It is stored as an exception in each policy that it suspends. */
 export type TemporaryMonitor = NamespacedMonitor | { readonly clusterPolicy: string };
 
-interface NamespacedMonitor {
+export interface NamespacedMonitor {
   readonly namespace: string;
   /** The workload that is in monitor mode. It is absent if the whole namespace is in monitor mode. */
   readonly workload?: NonNullable<PolicyException['workload']>;

@@ -1,34 +1,21 @@
-import type { V1SelfSubjectAccessReview } from '@kubernetes/client-node';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import type { Resource } from '@runtime-enforcer/kube/resource-path';
+import { type Access, hasAccess } from '../../cluster/access-reviews.ts';
 import { CLUSTER_POLICIES, POLICIES, PROPOSALS } from '../../cluster/objects.ts';
 import { parseWorkload, WORKLOADS } from '../../cluster/workloads.ts';
-import { unchecked } from '../../base/kube-types.ts';
 import type { Action, Permission } from './actions.ts';
-
-interface Write {
-  readonly verb: 'create' | 'update' | 'patch' | 'delete';
-  readonly resource: Resource;
-  readonly name?: string;
-  /**
-   * The namespace of the object that is written. It is needed only if the requested change (the `Action`) has no field
-   * `namespace` of its own.
-   */
-  readonly namespace?: string;
-}
 
 /** Asks the API server whether the user has the permissions for a change that the page offers, such as a promotion. */
 export async function reviewPermission(client: ApiClient, action: Action): Promise<Permission> {
+  const isPause = action.kind === 'closeOpening' || action.kind === 'pause';
+  if (
+    isPause &&
+    (await hasAccess(client, { verb: 'pause', resource: POLICIES, namespace: action.namespace }))
+  )
+    return {};
   for (const { verb, resource, name, ...write } of writesOf(action)) {
     const namespace =
       resource === CLUSTER_POLICIES || !('namespace' in action) ? write.namespace : action.namespace;
-    const resourceAttributes = { verb, group: resource.group, resource: resource.plural, namespace, name };
-    const review = await client.request({
-      method: 'POST',
-      path: '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews',
-      body: { spec: { resourceAttributes } },
-    });
-    if (unchecked<V1SelfSubjectAccessReview>(review).status?.allowed !== true)
+    if (!(await hasAccess(client, { verb, resource, namespace, name })))
       return {
         denial: `You may not ${verb} ${resource.plural}${namespace ? ` in namespace ${namespace}` : ''}.`,
       };
@@ -36,7 +23,8 @@ export async function reviewPermission(client: ApiClient, action: Action): Promi
   return {};
 }
 
-function writesOf(action: Action): readonly Write[] {
+/** Returns the writes of an action. A write needs a `namespace` only if the action has no such field of its own. */
+function writesOf(action: Action): readonly Access[] {
   switch (action.kind) {
     case 'editProposal':
       return [{ verb: 'update', resource: PROPOSALS, name: action.name }];
@@ -76,6 +64,7 @@ function writesOf(action: Action): readonly Write[] {
           name: action.name,
         },
       ];
+    case 'pause':
     case 'closeOpening':
       return [{ verb: 'update', resource: action.isManaged ? CLUSTER_POLICIES : POLICIES }];
     case 'bind':

@@ -30,6 +30,7 @@ import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exce
 import { hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { isClusterPause } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { withOnlyRequestedPauses } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import { formatRelative } from '../../base/duration.ts';
 import { type ObjectRef, statusErrorOf } from '../../cluster/objects.ts';
 import { containerNames } from '../../cluster/workloads.ts';
@@ -322,8 +323,8 @@ function toTrialView(name: string, added: Settings, models: readonly NamespaceMo
 export type ExceptionRow = ReturnType<typeof toExceptionRow>;
 
 /**
- * Returns the exceptions of a cluster policy: first those in its spec, then the temporary ones, and then those of its
- * trial. The list is empty if the cluster policy cannot be read.
+ * Returns the exceptions of a cluster policy: first those in its spec, then the temporary ones, then those of its
+ * trial, and then the pauses that users have requested in its copies. The list is empty if the cluster policy cannot be read.
  * @param only if not empty, leaves out the exceptions that name another namespace
  */
 export function listClusterExceptions(
@@ -332,7 +333,13 @@ export function listClusterExceptions(
   only: string,
 ): ExceptionRow[] {
   const covered = new Set(managed.map(({ namespace }) => namespace));
-  return (source ? listExceptions(source, clusterNowMs()) : [])
+  if (source === undefined) return [];
+  const requested = models
+    .flatMap(({ policies }) => policies)
+    .filter((policy) => managerOf(policy) === source.metadata.name)
+    .map(withOnlyRequestedPauses);
+  return [source, ...requested]
+    .flatMap((policy) => listExceptions(policy, clusterNowMs()))
     .filter(({ namespace = only }) => only === '' || namespace === only)
     .map((each) => {
       const hasEffect = each.namespace === undefined || covered.has(each.namespace);

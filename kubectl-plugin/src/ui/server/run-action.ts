@@ -4,6 +4,7 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';
 import { isProse, type Prose } from '../../base/prose.ts';
 import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import { type Line, Printer, toVerbatimLines } from '../../base/line.ts';
@@ -18,7 +19,7 @@ import { planAcknowledgements, selectViolations } from '../../plans/rules/acknow
 import { applyPlan, PROTECTING } from '../../plans/apply-plan.ts';
 import { planBinding } from '../../plans/protect/binding.ts';
 import { IMAGE_POLICY } from '../../plans/protect/namespace-policy.ts';
-import { planTemporaryMonitor } from '../../plans/unprotect/temporary-monitor.ts';
+import { planTemporaryMonitor, withMissingCopies } from '../../plans/unprotect/temporary-monitor.ts';
 import { type Plan, saying, toWarnings } from '../../plans/plan.ts';
 import { requestChanges, requestRemedies } from '../../plans/rules/policy-entries.ts';
 import { planMode } from '../../plans/rules/policy-mode.ts';
@@ -235,6 +236,8 @@ async function makePlan(
     }
     case 'withdrawException':
       return await planExceptionRemoval(connection, action);
+    case 'pause':
+      return await planPause(connection, action, terminal);
     case 'closeOpening':
     case 'endClusterPause':
       return await planClosing(connection, action);
@@ -301,19 +304,40 @@ async function planClusterChange(
 }
 
 /**
- * Returns a plan to end a temporary monitor mode, like `unprotect --for 0`. That command writes both a cluster policy
- * and its copies in the namespaces. This plan skips the copies, because the browser page could not preview those writes.
- * The controller updates the copies instead.
+ * `unprotect --for` writes both a cluster policy and its copies in the namespaces. The browser page skips the copies,
+ * because it could not preview those writes. The controller updates the copies instead.
  */
+function withoutCopies({ steps = [], ...plan }: Plan): Plan {
+  return { ...plan, steps: steps.filter((step) => !('isDependent' in step)) };
+}
+
+/** Returns a plan to start or renew a temporary monitor mode, like `unprotect --for`. */
+async function planPause(
+  connection: Connection,
+  { namespace, workload, time, reason }: Extract<Action, { kind: 'pause' }>,
+  { note }: Terminal,
+): Promise<Plan> {
+  let policies = await listPolicies(connection.reader, namespace);
+  if (workload !== undefined) {
+    const all = await listCandidates(connection, namespace, note);
+    const found = all.find(({ row }) => isSameWorkload(workload, row));
+    if (found === undefined) throw new PluginError(`${workload.kind} ${workload.name} no longer exists`);
+    const { own } = found;
+    policies =
+      own === undefined || found.policies.includes(own) ? [...found.policies] : [...found.policies, own];
+  }
+  const places = await withMissingCopies(connection, [{ namespace, workload, policies }]);
+  const plan = await planTemporaryMonitor(connection, places, { time, reason }, []);
+  // The plan's last line is the command that ends the temporary monitor mode. The page has a button for that.
+  return withoutCopies({ ...plan, next: [] });
+}
+
+/** Returns a plan to end a temporary monitor mode, like `unprotect --for 0`. */
 async function planClosing(
   connection: Connection,
   action: Extract<Action, { kind: 'closeOpening' | 'endClusterPause' }>,
 ): Promise<Plan> {
   const request = { time: '0', reason: undefined };
-  const withoutCopies = ({ steps = [], ...plan }: Plan): Plan => ({
-    ...plan,
-    steps: steps.filter((step) => !('isDependent' in step)),
-  });
   if (action.kind === 'endClusterPause')
     return withoutCopies(await planClusterPause(connection, action.name, request));
   const policies = await listPolicies(connection.client, action.namespace);

@@ -33,6 +33,8 @@ export interface Intent {
    * An optional checkbox in the dialog. Its state is sent to the plugin as the property of `action` that `field` names.
    */
   readonly option?: { readonly field: 'restrict'; readonly label: string } | undefined;
+  /** The durations from which the user chooses the property `time` of `action`. */
+  readonly times?: readonly string[];
 }
 
 interface ActionDialogProps {
@@ -46,7 +48,7 @@ interface ActionDialogProps {
 
 /** Shows the preview of an action, and applies the action when the user confirms it. */
 export function ActionDialog({ intent, place, isOtherRunning, onClose }: ActionDialogProps) {
-  const { label, subject, explanation, details, input, option } = intent;
+  const { label, subject, explanation, details, input, option, times } = intent;
   const dialog = useRef<HTMLDialogElement>(null);
   const applied = useRef<Outcome | undefined>(undefined);
   const [text, setText] = useState(input?.initial ?? '');
@@ -54,11 +56,13 @@ export function ActionDialog({ intent, place, isOtherRunning, onClose }: ActionD
   const [written, setWritten] = useState<readonly string[]>([]);
   const [attempt, setAttempt] = useState(0);
   const [isChecked, setChecked] = useState(false);
+  const [time, setTime] = useState('time' in intent.action ? intent.action.time : '');
   const [run, setRun] = useState<string>();
   const progress = useProgress(run);
   const action = { ...intent.action };
   if (input !== undefined) Object.assign(action, { [input.field]: text });
   if (option !== undefined) Object.assign(action, { [option.field]: isChecked });
+  if (times !== undefined) Object.assign(action, { time });
   const isComplete = input === undefined || text !== '';
   const preview = usePreview(isComplete ? action : undefined, attempt, input ? DEBOUNCE_MS : 0);
   const isCurrent = preview?.isCurrent === true;
@@ -119,6 +123,16 @@ export function ActionDialog({ intent, place, isOtherRunning, onClose }: ActionD
               spellcheck={false}
               onInput={(event) => setText(event.currentTarget.value)}
             />
+          </label>
+        )}
+        {times && (
+          <label>
+            Duration
+            <select value={time} onChange={(event) => setTime(event.currentTarget.value)}>
+              {times.map((each) => (
+                <option>{each}</option>
+              ))}
+            </select>
           </label>
         )}
         {option && (

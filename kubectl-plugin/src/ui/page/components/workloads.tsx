@@ -6,7 +6,7 @@ import { describeReadiness } from '../../../forecast/readiness-report.ts';
 import { SCOPE_NAMES } from '../../../views/words.ts';
 import type { Action, WorkloadRef } from '../../server/actions.ts';
 import type { Paged } from '../../server/paging.ts';
-import type { TemporaryMonitor, ShownWorkload } from '../../server/namespace-model.ts';
+import type { NamespacedMonitor, TemporaryMonitor, ShownWorkload } from '../../server/namespace-model.ts';
 import type { WorkloadList } from '../../server/views.ts';
 import { fetchWorkloads } from '../plugin-client.ts';
 import { currentRoute, toHref } from '../routing.ts';
@@ -37,6 +37,8 @@ const STAGE_TONES: Readonly<Record<ShownWorkload['allowList'], Tone>> = {
   monitor: 'blue',
   protect: 'green',
 };
+
+const PAUSE_TIMES = ['15m', '30m', '1h', '2h', '4h'];
 
 const VERDICT_TONES = { ready: 'green', needsChange: 'amber', cannotBeJudged: 'gray' } as const;
 
@@ -148,6 +150,26 @@ export function describeNote(...args: Parameters<typeof explainState>): string {
   return toSentence(explainState(...args));
 }
 
+/** Renders a button that switches a workload, or else the whole namespace, to monitor mode for a limited time. */
+export function PauseButton(scope: NamespacedMonitor) {
+  const name = describeMonitored(scope);
+  return (
+    <ActionButton
+      label="Pause"
+      subject={`the protection of ${name}`}
+      action={{ kind: 'pause', ...scope, time: '1h' }}
+      explanation={`This switches ${name} to monitor mode, in every policy that applies. Violations are still reported, but no program is denied. The policies deny again by themselves when the time is over.`}
+      input={{ field: 'reason', label: 'Reason' }}
+      times={PAUSE_TIMES}
+      isPreviewFolded
+    />
+  );
+}
+
+function describeMonitored({ namespace, workload }: NamespacedMonitor): string {
+  return workload === undefined ? `namespace ${namespace}` : `${workload.kind} ${namespace}/${workload.name}`;
+}
+
 /** Renders a button that ends a temporary monitor mode early, in every policy that it affects. */
 export function EndMonitorButton(monitor: TemporaryMonitor) {
   const { scope, action } = toEnding(monitor);
@@ -168,10 +190,7 @@ function toEnding(monitor: TemporaryMonitor): { readonly scope: string; readonly
     const name = monitor.clusterPolicy;
     return { scope: `all namespaces of ${name}`, action: { kind: 'endClusterPause', name } };
   }
-  const { namespace, workload, isManaged } = monitor;
-  const action = { kind: 'closeOpening', namespace, isManaged } as const;
-  if (workload === undefined) return { scope: `namespace ${namespace}`, action };
-  return { scope: `${workload.kind} ${namespace}/${workload.name}`, action: { ...action, workload } };
+  return { scope: describeMonitored(monitor), action: { kind: 'closeOpening', ...monitor } };
 }
 
 /**

@@ -7,7 +7,7 @@ import { capitalize, Card, Heading, NamespaceLink, Path } from '../components/el
 import { Filters, More } from '../components/lists.tsx';
 import { describeCounts, StateBar, StateTiles, totalOf } from '../components/states.tsx';
 import { NoViolations, Signs, ActionBadge } from '../components/violation-table.tsx';
-import { WorkloadCard } from '../components/workloads.tsx';
+import { PauseButton, WorkloadCard } from '../components/workloads.tsx';
 import { toHref } from '../routing.ts';
 import { Exceptions } from './policies.tsx';
 import type { ViewOf } from '../../server/views.ts';
@@ -32,6 +32,8 @@ const FOUR_DAYS_MS = 4 * 24 * 60 * MINUTE_MS;
 /** Renders the overview of one namespace, or of all namespaces if `namespace` is empty. */
 export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namespace: string }) {
   const { counts, allowLists, namespaces, common, exceptions, nodes, worst, verdicts } = view;
+  const canDeny = namespace !== '' && (counts.protected > 0 || common.some(({ mode }) => mode === 'protect'));
+  const isManaged = common.some(({ role, mode }) => role === 'cluster' && mode === 'protect');
   const hasManyExceptions = exceptions.length > MAX_LEADING_EXCEPTIONS;
   const stages = ALLOW_LIST_STAGES.filter((each) => each !== 'mixed' || allowLists?.mixed !== 0);
   return (
@@ -39,7 +41,9 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
       <Heading
         title={`${describeCounts(counts)}${namespace && ` in ${namespace}`}`}
         lead={describeProgress(view)}
-      />
+      >
+        {canDeny && <PauseButton namespace={namespace} isManaged={isManaged} />}
+      </Heading>
       <StateBar counts={counts} />
       {namespace !== '' && common.length === 0 && <SuggestedPolicy namespace={namespace} />}
       {common.map((policy) => (

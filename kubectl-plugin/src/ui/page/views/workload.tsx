@@ -7,6 +7,7 @@ import {
   CommonPolicies,
   describeNote,
   MonitorBadge,
+  PauseButton,
   ProtectWorkloads,
   Readiness,
   Unbound,
@@ -17,6 +18,8 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
   const { namespace, kind, name, state, policies } = workload;
   const reporting = policies.length > 0 ? 'complete' : 'noPolicy';
   const hasStep = !['none', 'protect'].includes(workload.allowList);
+  const canDeny = workload.openUntil !== undefined || policies.some(({ mode }) => mode !== 'monitor');
+  const isManaged = policies.some(({ role, mode }) => role === 'cluster' && mode !== 'monitor');
   return (
     <>
       <Heading
@@ -30,6 +33,7 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
           </>
         }
       >
+        {canDeny && <PauseButton namespace={namespace} workload={{ kind, name }} isManaged={isManaged} />}
         {hasStep && <ProtectWorkloads workloads={[workload]} />}
       </Heading>
       <Unbound {...workload} />

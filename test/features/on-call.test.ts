@@ -1,0 +1,284 @@
+// `unprotect --for` by a user who may only view and pause the policies of the namespace `shop`. The cluster in memory has
+// no admission policies, so test/cluster/kubectl/on-call.api.test.ts checks what the API server refuses this user.
+import {
+  API_VERSION,
+  PAUSE_REQUEST_ANNOTATION,
+  PAUSED_BY_ANNOTATION,
+  TEMPORARY_EXCEPTIONS_KEY,
+} from '@runtime-enforcer/api/resources/api-names';
+import { formatPauseRequest } from '@runtime-enforcer/api/resources/pause-request';
+import { ApiError } from '@runtime-enforcer/kube/api-error';
+import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { describe, expect, it } from 'vitest';
+import { POLICIES } from '../../kubectl-plugin/src/cluster/objects.ts';
+import { type Action, parseAction } from '../../kubectl-plugin/src/ui/server/actions.ts';
+import { reviewPermission } from '../../kubectl-plugin/src/ui/server/permissions.ts';
+import { runAction } from '../../kubectl-plugin/src/ui/server/run-action.ts';
+import { CONTROLLER_USER } from '../harness/memory-cluster/cluster-parts.ts';
+import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import { MINER } from './rounds/scene.ts';
+
+const [OLGA, OMAR] = [{ user: 'olga' }, { user: 'omar' }];
+const ON_CALL = [OLGA.user, OMAR.user];
+const PAUSE_WEB = 'unprotect deploy/web --for 10m --reason incident';
+const END_WEB = 'unprotect deploy/web --for 0';
+/** The WorkloadPolicy that each form of `protect` puts into the namespace. */
+const POLICY_NAMES = { cluster: 'cluster-policy', 'namespace shop': 'only-images' } as const;
+type Scope = keyof typeof POLICY_NAMES;
+
+async function startProtected(...scopes: readonly Scope[]) {
+  const cluster = await startCluster();
+  const [web, cart] = await Promise.all([cluster.deploy('web'), cluster.deploy('cart')]);
+  for (const scope of scopes) await cluster.run(`protect ${scope} --mode protect`);
+  await cluster.untilQuiet();
+  cluster.api.authorize = (user, { verb, namespace }) =>
+    ON_CALL.includes(user) ? verb === 'pause' && namespace === 'shop' : verb !== 'pause';
+  cluster.api.intercept = (_, { method = 'GET', path }, user) => {
+    if (!ON_CALL.includes(user) || path.includes('/selfsubject') || !/\/v1\w*\/\w/.test(path)) return;
+    const isPatch = method === 'PATCH' && path.includes('/workloadpolicies/');
+    if (!path.includes('/namespaces/shop') || !(method === 'GET' || isPatch))
+      throw new ApiError(path, 403, {});
+  };
+  const outcomes = () => [web.exec(...MINER), cart.exec(...MINER)];
+  return { cluster, web, outcomes };
+}
+
+function messagesOf(cluster: MemoryCluster, reason: string): unknown[] {
+  return cluster.events().flatMap((event) => (event['reason'] === reason ? [event['message']] : []));
+}
+
+async function writeRequest(cluster: MemoryCluster, name: string, text: string): Promise<void> {
+  await cluster.request({
+    method: 'PATCH',
+    path: objectPath({ resource: POLICIES, namespace: 'shop', name }),
+    patchType: 'application/merge-patch+json',
+    body: { metadata: { annotations: { [PAUSE_REQUEST_ANNOTATION]: text } } },
+  });
+}
+
+function requestAt(offsetMs: number): string {
+  const at = (ms: number) => new Date(Date.now() + offsetMs + ms).toISOString();
+  return formatPauseRequest({ user: 'admin', time: at(0), until: at(3_600_000), reason: 'by hand' });
+}
+
+/** Previews an action of the browser page, lets the user read for a while, and confirms it. */
+async function actOnPage(cluster: MemoryCluster, username: string, given: Action): Promise<string> {
+  const action = parseAction(given);
+  const target = { client: cluster.api.connect({ username }), signal: new AbortController().signal };
+  expect(await cluster.finish(reviewPermission(target.client, action))).toEqual({});
+  const { changes, error } = await cluster.finish(runAction(target, action, { kind: 'preview' }));
+  expect(error).toEqual([]);
+  await cluster.advance('45s');
+  const applied = await cluster.finish(runAction(target, action, { kind: 'apply', changes }));
+  expect(applied.error).toEqual([]);
+  await cluster.untilQuiet();
+  return applied.output.join('\n');
+}
+
+describe.each<Scope>(['cluster', 'namespace shop'])('under protect %s', (scope) => {
+  const name = POLICY_NAMES[scope];
+
+  it('pauses one workload, names the user in the alert, and ends by itself', async () => {
+    const { cluster, web, outcomes } = await startProtected(scope);
+    const stored = cluster.clusterPolicy('only-images')?.metadata.annotations;
+    const exported = await cluster.run('export');
+    expect(await cluster.run(`${PAUSE_WEB} --dry-run=server`, OLGA)).toContain('Would switch');
+    expect(cluster.policy(name)?.metadata.annotations?.[PAUSED_BY_ANNOTATION]).toBeUndefined();
+
+    const output = await cluster.run(PAUSE_WEB, OLGA);
+    expect(output).toMatch(/^Switched .*web.* \(in 10 minutes\)\.\n.* only reports until/);
+    expect(output).not.toContain('warning');
+    expect(web.exec(...MINER)).toBe('reported');
+    await cluster.untilQuiet();
+    expect(await cluster.alerts()).toMatchObject([{ outcome: 'ran', opened_by: 'olga' }]);
+    expect(await cluster.controller.series('runtime_enforcer_exceptions')).toMatchObject([
+      { labels: { k8s_namespace_name: 'shop', policy_name: 'only-images', kind: 'opening' }, value: 1 },
+    ]);
+    expect(messagesOf(cluster, 'ExceptionGranted')).toEqual([expect.stringContaining('added by olga')]);
+    for (const user of [OLGA, {}])
+      expect(await cluster.run('policy exceptions', user)).toMatch(/olga.*incident/);
+    expect((await cluster.tryRun('doctor')).stdout.replaceAll(/\s+/g, ' ')).toContain('made by olga');
+    expect(await cluster.run('export')).toBe(exported);
+    expect(cluster.clusterPolicy('only-images')?.metadata.annotations).toEqual(stored);
+    expect(outcomes()).toEqual(['reported', 'denied']);
+
+    await cluster.advance('10m');
+    expect(outcomes()).toEqual(['denied', 'denied']);
+    expect(cluster.policy(name)?.metadata.labels?.[TEMPORARY_EXCEPTIONS_KEY]).toBeUndefined();
+    expect(messagesOf(cluster, 'ExceptionEnded')).toHaveLength(1);
+  });
+
+  it('keeps the pauses of two people apart, and lets each renew or end those of the other', async () => {
+    const { cluster, outcomes } = await startProtected(scope);
+    await Promise.all([cluster.run(PAUSE_WEB, OLGA), cluster.run(PAUSE_WEB.replace('web', 'cart'), OMAR)]);
+    expect(outcomes()).toEqual(['reported', 'reported']);
+    await cluster.controller.restart();
+    await cluster.untilQuiet();
+    await cluster.run('unprotect deploy/web --for 1h', OMAR);
+    await cluster.run('unprotect deploy/cart --for 0', OLGA);
+    await cluster.skip('11m');
+    await cluster.untilQuiet();
+    expect(outcomes()).toEqual(['reported', 'denied']);
+    expect(messagesOf(cluster, 'ExceptionExtended')).toEqual([expect.stringMatching(/by omar .* incident/)]);
+  });
+
+  it("ends no administrator's pause, whereas an administrator ends both", async () => {
+    const { cluster, outcomes } = await startProtected(scope);
+    await cluster.run('unprotect deploy/web --for 1h --reason maintenance');
+    expect(await cluster.run(PAUSE_WEB, OLGA)).toContain('another exception keeps');
+    const { code, stdout, stderr } = await cluster.tryRun(END_WEB, OLGA);
+    expect([code, stdout, stderr]).toEqual([
+      1,
+      expect.stringContaining('Ended'),
+      expect.stringContaining('you may not change'),
+    ]);
+    expect(await cluster.run('policy exceptions')).not.toContain('olga');
+    expect(outcomes()).toEqual(['reported', 'denied']);
+
+    await cluster.run(PAUSE_WEB, OLGA);
+    await cluster.run(END_WEB);
+    expect(outcomes()).toEqual(['denied', 'denied']);
+  });
+
+  it('survives changes of the rules, of which policy protect says that they do not end it', async () => {
+    const { cluster, web } = await startProtected(scope);
+    await cluster.run(PAUSE_WEB, OLGA);
+    await cluster.run('policy allow only-images app /data/tool --workload deploy/cart --wait');
+    await cluster.run('policy allow only-images app /data/other --workload deploy/cart --for 5m --wait');
+    expect(await cluster.run('policy protect only-images --workload deploy/web', { exitCode: 1 })).toMatch(
+      /--for 0/,
+    );
+    await cluster.advance('6m');
+    expect(web.exec(...MINER)).toBe('reported');
+    expect(await cluster.run('policy exceptions')).toContain('olga');
+  });
+
+  it('fails without a controller, and changes nothing when the controller returns', async () => {
+    const { cluster, outcomes } = await startProtected(scope);
+    await cluster.controller.stop();
+    const output = await cluster.run(`${PAUSE_WEB} --no-wait`, { ...OLGA, exitCode: 1 });
+    expect(output).toMatch(/^error: .* was not changed, because no controller/);
+    await cluster.controller.start();
+    await cluster.untilQuiet();
+    expect(outcomes()).toEqual(['denied', 'denied']);
+  });
+
+  it.each(['olga', 'alice'])('lets %s pause and resume in the browser page', async (user) => {
+    const { cluster, outcomes } = await startProtected(scope);
+    const place = { namespace: 'shop', isManaged: scope === 'cluster' };
+    const web = { ...place, workload: { kind: 'Deployment', name: 'web' } };
+    const pause = { kind: 'pause', time: '1h', reason: 'incident' } as const;
+    expect(await actOnPage(cluster, user, { ...pause, ...web })).toContain('Switched');
+    expect(outcomes()).toEqual(['reported', 'denied']);
+    await actOnPage(cluster, user, { ...pause, ...place });
+    expect(outcomes()).toEqual(['reported', 'reported']);
+    await actOnPage(cluster, user, { kind: 'closeOpening', ...place });
+    await actOnPage(cluster, user === 'olga' ? 'alice' : user, { kind: 'closeOpening', ...web });
+    expect(outcomes()).toEqual(['denied', 'denied']);
+  });
+});
+
+it('pauses and resumes several workloads and a namespace in all their policies', async () => {
+  const { cluster, outcomes } = await startProtected('namespace shop', 'cluster');
+  for (const operands of ['deploy/web deploy/cart', 'namespace shop']) {
+    await cluster.run(`unprotect ${operands} --for 1h --reason incident`, OLGA);
+    expect(outcomes()).toEqual(['reported', 'reported']);
+    await cluster.run(`unprotect ${operands} --for 0`, OLGA);
+    expect(outcomes()).toEqual(['denied', 'denied']);
+  }
+});
+
+it('keeps a pause and the pause of the whole cluster from ending each other', async () => {
+  const { cluster, outcomes } = await startProtected('cluster');
+  await cluster.run(PAUSE_WEB, OLGA);
+  await cluster.run('unprotect cluster --for 1h --reason outage');
+  await cluster.run('unprotect namespace shop --for 0', { ...OLGA, exitCode: 1 });
+  expect(outcomes()).toEqual(['reported', 'reported']);
+  await cluster.run('unprotect cluster --for 0');
+  expect(outcomes()).toEqual(['reported', 'denied']);
+});
+
+it('does not bring an ended pause back when it updates a copy from a cache that is behind', async () => {
+  const { cluster, outcomes } = await startProtected('cluster');
+  await cluster.run(PAUSE_WEB, OLGA);
+  const held = cluster.api.holdEvents(
+    ({ path }, user) => user === CONTROLLER_USER && path.endsWith('/workloadpolicies'),
+  );
+  await cluster.run(`${END_WEB} --no-wait`);
+  await cluster.run('policy allow only-images app /data/tool --workload deploy/cart');
+  await cluster.advance('5s');
+  expect(JSON.stringify(cluster.policy('cluster-policy')?.['spec'])).toContain('/data/tool');
+  held.release();
+  await cluster.untilQuiet();
+  expect(outcomes()).toEqual(['denied', 'denied']);
+});
+
+it('keeps a pause when git applies the policy, and lets no file name its user', async () => {
+  const { cluster, web } = await startProtected();
+  const spec = {
+    mode: 'protect',
+    binding: { allPods: true },
+    defaultRules: { executables: { imageFiles: 'All', drift: 'Deny' } },
+  };
+  const file = { apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: 'own' }, spec };
+  await cluster.apply(file);
+  await cluster.run(PAUSE_WEB, OLGA);
+  await cluster.apply({ ...file, metadata: { name: 'own', annotations: { [PAUSED_BY_ANNOTATION]: '{}' } } });
+  await cluster.untilQuiet();
+  expect(web.exec(...MINER)).toBe('reported');
+  await cluster.run(END_WEB, OLGA);
+  expect(web.exec(...MINER)).toBe('denied');
+});
+
+it('fails if no leader answers, and a later leader drops the request', async () => {
+  const { cluster, outcomes } = await startProtected('cluster');
+  const held = cluster.api.holdEvents((_, user) => user === CONTROLLER_USER);
+  expect(await cluster.run(PAUSE_WEB, { ...OLGA, exitCode: 1 })).toContain('because no controller');
+  held.release();
+  await cluster.untilQuiet();
+  expect(outcomes()).toEqual(['denied', 'denied']);
+  expect(messagesOf(cluster, 'PauseRefused')).toEqual([expect.stringContaining("controller's clock")]);
+  await cluster.run(PAUSE_WEB, OLGA);
+});
+
+it('fails if the API server refuses the write of the controller', async () => {
+  const { cluster, outcomes } = await startProtected('namespace shop');
+  const { intercept } = cluster.api;
+  cluster.api.intercept = async (moment, request, user) => {
+    if (user === CONTROLLER_USER && JSON.stringify(request.body ?? '').includes(PAUSED_BY_ANNOTATION))
+      throw new ApiError(request.path, 422, { message: 'forbidden here' });
+    await intercept(moment, request, user);
+  };
+  expect(await cluster.run(PAUSE_WEB, { ...OLGA, exitCode: 1 })).toContain('reason=PauseRefused');
+  await cluster.untilQuiet();
+  expect(messagesOf(cluster, 'PauseRefused')).toEqual([expect.stringContaining('forbidden here')]);
+  expect(outcomes()).toEqual(['denied', 'denied']);
+});
+
+it('refuses a request by hand that is junk or starts in the future, and accepts a correct one', async () => {
+  const { cluster, outcomes } = await startProtected('cluster');
+  for (const [text, problem] of [
+    ['{"mode":"monitor"}', 'is not a request'],
+    [requestAt(86_400_000), "controller's clock"],
+    [requestAt(0).replace(/until=.*/, 'until=never'), 'is not a time'],
+    [requestAt(0).replace('workload=', 'workload=a b/c'), 'workload.kind'],
+    [requestAt(0).replace('by hand', ' '), 'gives no reason'],
+  ] as const)
+    await expect(writeRequest(cluster, 'cluster-policy', text)).rejects.toThrow(problem);
+  await writeRequest(cluster, 'cluster-policy', requestAt(0));
+  await cluster.untilQuiet();
+  expect(outcomes()).toEqual(['reported', 'reported']);
+});
+
+it("leaves room for the administrator's pause, however many pauses are requested", async () => {
+  const { cluster, outcomes } = await startProtected('cluster');
+  for (let index = 0; index < 35; index++) {
+    const text = requestAt(0).replace('workload=', `workload=Job/job-${index}`);
+    await writeRequest(cluster, 'cluster-policy', text + 'x'.repeat(1_000));
+    await cluster.advance('100ms');
+  }
+  await cluster.untilQuiet();
+  expect(JSON.stringify(cluster.log)).toContain('the policy has no room');
+  await cluster.run(PAUSE_WEB);
+  expect(outcomes()).toEqual(['reported', 'denied']);
+});
