@@ -18,6 +18,7 @@ import { indentLine, type Message } from '../../base/line.ts';
 import { confirm, type Note } from '../../base/terminal.ts';
 import { counted } from '../../output/named.ts';
 import { workloadKeyOf } from '../../model/workload-rows.ts';
+import { toRenameExceptions } from '../../rules/rename-exceptions.ts';
 import type { Plan } from '../plan.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
@@ -65,6 +66,7 @@ export function suggestShellExceptions(
   const isMonitoring = targets.every(({ policy }) => policy.spec.mode === 'monitor');
   const offers: PlacedOffer[] = [];
   const ofPolicies: PlacedOffer[] = [];
+  const exceptions: PolicyException[] = [];
   const unseen: UnseenWorkload[] = [];
   for (const target of targets) {
     const { namespace } = target;
@@ -76,6 +78,8 @@ export function suggestShellExceptions(
     const isNew = (offer: PlacedOffer) =>
       !current.some((each) => describeCovered(each) === describeCovered(offer));
     offers.push(...current);
+    for (const { exception } of current)
+      if (exception !== undefined) exceptions.push(exception, ...toRenameExceptions(exception, namespace));
     // Shells that are known only from an already promoted policy are listed, but never get an exception automatically.
     // What that policy recorded may be much older than the workload's present image.
     for (const offer of toOffers(target, findLearned(namespace, promoted)).filter(isNew))
@@ -101,7 +105,6 @@ export function suggestShellExceptions(
     ...adviseOnRecording(steps.filter(isForCluster), PLACE),
     ...describeUnseen(unseen, { isMonitoring }),
   );
-  const exceptions = offers.flatMap(({ exception }) => exception ?? []);
   return {
     notes,
     async decide(terminal, mayAsk) {

@@ -42,6 +42,7 @@ import { hasBulkAllow } from '../../evidence/narrow-scope.ts';
 import type { Namespace } from '../../model/namespace.ts';
 import { counted, shortList } from '../../output/named.ts';
 import { adding, toExceptionChange } from '../../rules/policy-exceptions.ts';
+import { toRenameExceptions } from '../../rules/rename-exceptions.ts';
 import { BULK_REASON, listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
@@ -53,7 +54,7 @@ import { mayBeAttack, nameWorkload } from '../../views/advice/violation-summary.
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { toIdCommand } from './policy-entries.ts';
 import { awaitClusterPolicy, awaitPolicy } from '../waits.ts';
-import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
+import { type Namespaces, PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
 import { adviseNow } from '../../advice/present-advice.ts';
 
 const UNLISTED_COST =
@@ -125,7 +126,7 @@ export async function planBulkAllow(
   ];
   if (forbidden.length > 0)
     notes.push({ warning: `you may not list ${forbidden.join(', ')}, so ${UNLISTED_COST}` });
-  const change = toChange(grants, reason);
+  const change = toChange(grants, reason, listing);
   const changed = change(stored);
   if (changed === undefined)
     return { notes, steps: [saying(`No shell command was added to ${target.title}.`)], closingNotes };
@@ -198,13 +199,14 @@ async function readHolderIn(connection: Connection, operand: string, namespace: 
  * Returns the edit that adds the exceptions to the policy. It always adds the same exceptions, so a retry after
  * a conflict allows nothing that the user has not seen.
  */
-function toChange(grants: readonly BulkException[], reason: string): Change {
+function toChange(grants: readonly BulkException[], reason: string, { of }: Namespaces): Change {
   const byPart = Map.groupBy(grants, (grant) => (isTrial(grant.policy) ? 'trial' : 'enforced'));
   return (object) => {
     let edited = object;
     for (const [part, own] of byPart) {
       const added = own.map((grant) => ({ ...toException(grant), reason }));
-      edited = toExceptionChange(adding(added), part)(edited) ?? edited;
+      const renames = added.flatMap((each) => toRenameExceptions(each, of(each.namespace ?? '')));
+      edited = toExceptionChange(adding([...added, ...renames]), part)(edited) ?? edited;
     }
     return edited === object ? undefined : edited;
   };

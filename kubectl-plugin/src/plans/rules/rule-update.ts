@@ -58,6 +58,8 @@ import { warnAfterClusterOmit, warnAfterOmit } from '../protect/recording.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
+import { shellCommandsIn, toRenameExceptions } from '../../rules/rename-exceptions.ts';
 import { followsDefault } from '../../rules/needs.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
@@ -159,7 +161,9 @@ export async function planRuleUpdate(
     );
   const request = await update.request({ connection, policy, object: stored, isEverywhere });
   if (update.addsContainer !== true) refuseUnknownContainer(policy, request.changes);
-  const effect = findEffect(source, stored, update, request);
+  const requested = toRuleEdit(source, stored, update, request);
+  const renames = await listRenameExceptions(connection, requested.granted);
+  const effect = findEffect(source, stored, requested, { renames, isEverywhere });
   const { edit, change, edited, reach } = effect;
   const { warnings, withdrawn } = reviewEffect(
     source,
@@ -220,16 +224,24 @@ function refuseUnknownContainer(policy: WorkloadPolicy, changes: readonly RuleCh
   if (unknown !== undefined) throw refusalError('unknownContainer', policy.metadata.name, unknown.container);
 }
 
+/** Returns the further exceptions that keep the new shell commands allowed if their container is renamed. */
+async function listRenameExceptions(
+  { reader }: Connection,
+  granted: readonly PolicyException[],
+): Promise<PolicyException[]> {
+  const name = granted.find((each) => each.workload && !hasNoSettings(shellCommandsIn(each)))?.namespace;
+  if (name === undefined) return [];
+  const namespace = await readNamespace(reader, name, PODS_AND_OBJECTS);
+  return granted.flatMap((each) => toRenameExceptions(each, namespace));
+}
+
 function findEffect(
   source: RuleSource,
   stored: KubeObject,
-  update: RuleUpdate,
-  request: RuleRequest,
+  edit: RuleEdit,
+  { renames, isEverywhere }: { readonly renames: readonly PolicyException[]; readonly isEverywhere: boolean },
 ): RuleEffect {
-  const { addsContainer = false, isEverywhere = false } = update;
-  const changes = request.changes.map((each) => ({ ...each, addsContainer }));
-  const edit = toRuleEdit(source, stored, update, changes);
-  const change = toChange(source, edit);
+  const change = toChange(source, { ...edit, granted: [...edit.granted, ...renames] });
   return {
     edit,
     change,
@@ -333,9 +345,10 @@ function toRuleEdit(
   source: RuleSource,
   stored: KubeObject,
   update: RuleUpdate,
-  changes: readonly RuleChange[],
+  request: RuleRequest,
 ): RuleEdit {
-  const { exception = {}, isEverywhere = false, withdraws = false } = update;
+  const { exception = {}, isEverywhere = false, withdraws = false, addsContainer = false } = update;
+  const changes = request.changes.map((each) => ({ ...each, addsContainer }));
   const isManaged = managerOf(source.policy) !== undefined;
   const hasEnd = exception.until !== undefined;
   const isPlain = ({ scope }: RuleChange) => !isManaged && !hasEnd && !withdraws && scope === undefined;
