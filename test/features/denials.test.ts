@@ -395,4 +395,6 @@ it('does not describe a violation in explain if none is stored', async () => {
   expect(printed).toContain('No violation is stored');
   expect(printed).not.toContain('this violation');
   expect(printed).toContain('pass it to "explain" after "--"');
+  const line = 'explain deploy/web /usr/bin/dash --caller /app/server -- sh -c date';
+  expect(await cluster.run(line, { exitCode: 3 })).toContain('allowedShellCommands+=date');
 });

@@ -19,6 +19,8 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
+import type { FileFacts } from '@runtime-enforcer/api/resources/file-state';
+import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { mayStandFor } from '@runtime-enforcer/api/shell/redaction-mark';
 import { describeAnswer, type ExecDecision, decideExec } from '../explain/exec-decision.ts';
 import {
@@ -70,18 +72,14 @@ import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/polic
 import type { Advice } from '../advice/adviser.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 import { adviseOnRelease, withoutRecording } from '../views/advice/release-steps.ts';
+import { adviseOnRenamedContainer } from '../views/advice/renamed-container.ts';
 import { adviseNow } from '../advice/present-advice.ts';
 import { findDeniedReleases } from '../model/release-history.ts';
 import { parseUncheckedStart } from '@runtime-enforcer/api/resources/container-event';
 import { findAgents } from '../cluster/agent-standings.ts';
 import { listPolicies } from '../cluster/policy-lookup.ts';
 import { findContainerEvents } from '../model/container-events.ts';
-import {
-  listPodsByName,
-  PODS_AND_OBJECTS,
-  readNamespace,
-  withImageReasons,
-} from '../model/namespace-reader.ts';
+import { listPodsByName, PODS_AND_OBJECTS, readNamespace } from '../model/namespace-reader.ts';
 
 /**
  * Matches the paths of memory files and deleted files, such as `/memfd:x` and `/tmp/x (deleted)`. A violation can have
@@ -97,6 +95,7 @@ const NOTHING_TO_DO = {
   allowCommands: [],
   storedSteps: [],
   releaseSteps: [],
+  renameSteps: [],
 };
 
 /** The exec that the user asks `explain` about. */
@@ -131,6 +130,8 @@ interface Explanation {
    */
   readonly storedSteps: readonly StoredAdvice[];
   readonly releaseSteps: readonly Message[];
+  /** Advice on the exceptions that would allow the exec if they did not name a container that no longer exists. */
+  readonly renameSteps: readonly Message[];
 }
 
 /**
@@ -161,7 +162,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   if (options.flag('library')) exec.loadedAs = 'Library';
   const verdict = decideExec(exec);
   const isViolation = verdict.outcome === 'denied' || verdict.outcome === 'reported';
-  const response = isViolation ? await findNextSteps(connection, exec, verdict) : NOTHING_TO_DO;
+  const response = isViolation ? await findNextSteps(connection, exec, verdict, found.pod) : NOTHING_TO_DO;
   const undenied = [
     ...describeFoundRunning(exec, verdict.resolvedPath),
     ...describeGaps(await listAskedPods(connection, exec, found.pod, events), exec.container, events),
@@ -261,9 +262,14 @@ async function findNextSteps(
   { reader, namespace }: Connection,
   { podName, path, policies: neighbours }: ExecQuery,
   { basis, resolvedPath }: ExecDecision,
+  pod: Pod,
 ): Promise<Omit<Explanation, 'exec' | 'verdict' | 'undenied'>> {
   const { file, objecting, subject, callRecord } = basis;
+  // The answer assumes that a file without a recorded state is from the image, whereas the adviser assumes the opposite.
+  // For a shell, the adviser would then find no rule that allows the shell command.
+  const assumed: FileFacts = file.reason === undefined && isShell(resolvedPath) ? { fileState: 'Image' } : {};
   const exec = {
+    ...assumed,
     ...pickOccurrence(callRecord),
     ...file,
     podName: callRecord?.podName ?? podName,
@@ -271,7 +277,8 @@ async function findNextSteps(
     workloadName: subject.workload?.name ?? '',
     image: subject.image ?? '',
   };
-  const [placed = exec] = await withImageReasons(reader, namespace, [exec]);
+  const workloads = await readNamespace(reader, namespace, PODS_AND_OBJECTS);
+  const placed = workloads.place(exec);
 
   // `objecting` holds the policies that do not allow the exec. If it holds both a cluster policy and its trial, suggest
   // a change only for the cluster policy. An exception that is added there applies to the trial too.
@@ -285,7 +292,7 @@ async function findNextSteps(
   const twin = targets.find((each) => each === `/usr${path}`);
   const isTargetUnknown = targets.length > 0 && twin === undefined;
   const evidence = new NamespaceEvidence(neighbours).find(basis.records);
-  const records = await withImageReasons(reader, namespace, evidence?.records ?? []);
+  const records = (evidence?.records ?? []).map((record) => workloads.place(record));
   const storedSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, records));
   // If the command of a denied shell is unknown, `nextSteps` suggests recording the arguments of violations. Only in
   // that case does `findDeniedReleases` look for a better suggestion. If the denials began with a new version of the
@@ -294,6 +301,9 @@ async function findNextSteps(
   return {
     storedSteps,
     releaseSteps: isUnknown ? (await findDeniedReleases(reader, storedSteps)).flatMap(adviseOnRelease) : [],
+    renameSteps: nextSteps.flatMap((step) =>
+      adviseOnRenamedContainer(step, pod, workloads.workloadOfRecord(exec)),
+    ),
     evidence,
     pods: evidence && (await listPodsByName(reader, namespace)),
     nextSteps,
@@ -337,7 +347,7 @@ function isNodeExcluded({ basis: { enforcementProblem } }: ExecDecision): boolea
 }
 
 function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Generator<Line> {
-  const { exec, verdict, evidence, nextSteps, allowCommands, releaseSteps } = explanation;
+  const { exec, verdict, evidence, nextSteps, allowCommands, releaseSteps, renameSteps } = explanation;
   const { podName, container, path, policies } = exec;
   yield* remarksOn(verdict, path);
   if (exec.volume?.initMedium === 'memory' && verdict.basis.objecting.length > 0)
@@ -354,12 +364,13 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   if (evidence !== undefined) {
     const { storedSteps, pods } = explanation;
     const ofCommand = verdict.outcome === 'denied' ? adviseOnDeniedCommand(nextSteps) : undefined;
-    yield* formatBranches(toBranches(evidence, storedSteps, ofCommand ?? need, pods));
+    yield* formatBranches(toBranches(evidence, storedSteps, [...renameSteps, ...(ofCommand ?? need)], pods));
     return;
   }
   const suspicion = nextSteps.find((step) => step.suspicion !== undefined)?.suspicion;
   const caution = `No violation is stored for this exec. If one occurs, it may be an attack, because ${suspicion?.why ?? ''}.`;
-  yield* suspicion === undefined ? need : [{ text: caution }, ...need];
+  if (suspicion !== undefined) yield { text: caution };
+  yield* [...renameSteps, ...need];
 }
 
 function* adviceOnProblem(verdict: ExecDecision, nodeName: string): Generator<Prose> {
