@@ -12,7 +12,7 @@ import { describe, expect, it } from 'vitest';
 import { statusOf } from '../../controller/src/status/known-policy.ts';
 import { REPOSITORY } from '../../tools/host/repository.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
-import { parseSections } from '../harness/whole-cluster/played-document.ts';
+import { missingLine, parseSections, type PlayedCommand } from '../harness/whole-cluster/played-document.ts';
 import { MINER, shell } from './rounds/scene.ts';
 
 const PAGE = readFileSync(join(REPOSITORY, 'docs/operate/break-glass.md'), 'utf8');
@@ -305,14 +305,37 @@ it('asks on a terminal before it deletes the policy of a namespace', async () =>
   await cluster.run('unprotect namespace shop', { answer: 'n' });
 });
 
-describe('the page on emergencies, as a script with set -e', () => {
+describe('the page on emergencies', () => {
+  const [pauses = [], ends = []] = parseSections(PAGE).map(({ parts }) =>
+    parts.filter((part) => typeof part !== 'string'),
+  );
+
+  it.each<[number, Scope[], string]>([
+    [0, ['web', 'namespace', 'cluster'], 'denied'],
+    [1, ['web', 'namespace', 'cluster'], 'reported'],
+    [2, ['cluster'], 'reported'],
+  ])('pauses and resumes with command %i under %j', async (index, policies, inCart) => {
+    const { cluster, web, cart } = await startProtected(...policies);
+    async function type(commands: readonly PlayedCommand[]): Promise<string[]> {
+      const { command, expected } = commands[index] ?? expect.fail('the page lacks the command');
+      const printed = await cluster.run(command.replace('kubectl runtime-enforcer ', ''));
+      expect(missingLine(expected, printed), printed).toBeUndefined();
+      return [web.exec(...MINER), cart.exec(...MINER)];
+    }
+    expect(await type(pauses)).toEqual(['reported', inCart]);
+    expect(await type(ends)).toEqual(['denied', 'denied']);
+  });
+});
+
+describe('a script with set -e that widens the scope of --mode monitor', () => {
   /** In this script, `kubectl` prints its arguments, and reads its exit code from the test. */
   const SCRIPT = [
     'set -e',
     String.raw`kubectl() { local IFS=$'\t'; echo "$*"; read -r code; return "$code"; }`,
-    ...parseSections(PAGE).flatMap(({ parts }) =>
-      parts.flatMap((part) => (typeof part === 'string' ? [] : part.command)),
-    ),
+    ['deploy/web -n shop', 'namespace shop', 'deploy/web -n shop', 'cluster', 'deploy/web -n shop']
+      .map((scope) => `kubectl runtime-enforcer unprotect ${scope} --mode monitor --yes`)
+      .join(' || '),
+    'kubectl -n shop exec deployment/web -- cat /etc/passwd',
   ].join('\n');
 
   it.each<[Scope[], string[]]>([

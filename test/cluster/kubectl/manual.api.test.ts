@@ -78,7 +78,8 @@ async function expectModes(mode: PolicyMode): Promise<void> {
 it.each(await pageSections('start/quick-start.md'))('quick start: $title', play);
 
 it('protects a namespace with the policy that the reference shows', async () => {
-  await type(await blocksOf('production.md', 'Protect one namespace'));
+  await run(`${PLUGIN}protect namespace shop --yes`);
+  await run(`${PLUGIN}protect namespace shop --mode protect --yes`);
   const blocks = await blocksOf('../reference/scopes.md', 'The policies of a container');
   const { spec } = parse(yamlOf(blocks)) as { spec: object };
   expect(await specOf('only-images')).toMatchObject({ ...spec, mode: 'protect' });
@@ -87,6 +88,10 @@ it('protects a namespace with the policy that the reference shows', async () => 
 it('breaks glass at all three scopes', async () => {
   await expectModes('protect');
   for (const section of await pageSections('operate/break-glass.md')) await play(section);
+  await expectModes('protect');
+  // The first two commands fail after their change, because another policy still denies.
+  const toMonitor = (scope: string): string => `${PLUGIN}unprotect ${scope} --mode monitor --yes`;
+  await run(['deploy/web -n shop', 'namespace shop', 'cluster'].map(toMonitor).join(' || '));
   await expectModes('monitor');
 });
 
@@ -110,7 +115,7 @@ describe('the guide to learning', async () => {
 });
 
 it('protects the cluster again, and accepts the policy that the reference shows', async () => {
-  await type(await blocksOf('production.md', 'Protect all workloads at once'));
+  await type(await blocksOf('change-a-cluster-policy.md', 'Protect all workloads at once'));
   const policy = yamlOf(await blocksOf('../reference/scopes.md', 'Cluster policies'));
   await writeFile(join(node.shell.directory, 'cluster.yaml'), policy);
   await run('kubectl apply --dry-run=server -f cluster.yaml');

@@ -67,12 +67,19 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
     });
 
     it('leads from the alert on an injection to its text, and allows nothing', async () => {
-      await play('Read the evidence');
+      await type("kubectl get --raw '/api/v1/namespaces/shop/services/web:8080/proxy/x;id'", [
+        "[Errno 1] Operation not permitted: '/bin/sh'",
+      ]);
+      await type('kubectl runtime-enforcer explain deploy/web /usr/bin/dash -n shop', [
+        'Count: denied 1 time',
+        'Command: not recorded',
+      ]);
       // The workload is new, but no team confirms an injection as its release.
       const [printed = ''] = (await followMessage('/usr/bin/dash')).split('first confirm with its team');
       expect(printed).toContain('began right after a release');
       expect(printed).not.toContain('kubectl runtime-enforcer policy');
-      await play('Record the shell command');
+      await play('If the command was not recorded');
+      await play('Read the evidence');
       expect(await followMessage('/usr/bin/dash')).not.toContain('kubectl runtime-enforcer policy');
     });
 

@@ -35,6 +35,18 @@ const STATUS: PlayedSection = {
     },
   ],
 };
+const RUNS_CAT = {
+  command: 'kubectl -n shop exec deployment/web -- cat /etc/passwd',
+  expected: ['root:x:0:0:root:/root:/bin/sh'],
+};
+const DENIES_CAT = { command: RUNS_CAT.command, expected: ['…operation not permitted…'] };
+/** Each command fails after its change while another policy still denies, and so the next command runs. */
+const MONITOR_ALL_SCOPES = {
+  command: ['deploy/web -n shop', 'namespace shop', 'deploy/web -n shop', 'cluster', 'deploy/web -n shop']
+    .map((scope) => `kubectl runtime-enforcer unprotect ${scope} --mode monitor --yes`)
+    .join(' || '),
+  expected: [],
+};
 /** The last section of the quick start uninstalls the product. */
 const END = SECTIONS.length - 1;
 const PLAYED = [
@@ -42,7 +54,11 @@ const PLAYED = [
   ...TROUBLESHOOTING,
   STATUS,
   denying('All three scopes deny', 'protect namespace shop --mode protect --yes'),
-  ...BREAK_GLASS,
+  ...BREAK_GLASS.slice(0, 1),
+  { title: 'The denied program runs during the pause', parts: [RUNS_CAT] },
+  ...BREAK_GLASS.slice(1),
+  { title: 'The program is denied after the pause', parts: [DENIES_CAT] },
+  { title: 'Monitor mode without a time limit', parts: [MONITOR_ALL_SCOPES, RUNS_CAT] },
   // Otherwise the end of the quick start would not show that uninstalling ends the denials.
   denying('The workload denies again', 'policy protect deploy-web -n shop --wait'),
   ...SECTIONS.slice(END),
@@ -50,14 +66,7 @@ const PLAYED = [
 
 /** A command of the plugin, after which the quick start's Deployment cannot run `cat`. */
 function denying(title: string, args: string): PlayedSection {
-  const parts = [
-    { command: `kubectl runtime-enforcer ${args}`, expected: [] },
-    {
-      command: 'kubectl -n shop exec deployment/web -- cat /etc/passwd',
-      expected: ['…operation not permitted…'],
-    },
-  ];
-  return { title, parts };
+  return { title, parts: [{ command: `kubectl runtime-enforcer ${args}`, expected: [] }, DENIES_CAT] };
 }
 
 let cluster: WholeCluster;
@@ -76,10 +85,7 @@ afterAll(async () => {
 it('has sections with commands', () => {
   expect(SECTIONS.length).toBeGreaterThan(5);
   expect(TROUBLESHOOTING.length).toBeGreaterThan(3);
-  expect(BREAK_GLASS.map(({ title }) => title)).toEqual([
-    'Monitor a workload for an hour',
-    'Stop the denials',
-  ]);
+  expect(BREAK_GLASS.map(({ title }) => title)).toEqual(['Pause the denials', 'Resume the protection']);
 });
 
 it.each(PLAYED)('$title', async (section) => {

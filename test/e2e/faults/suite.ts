@@ -1,7 +1,7 @@
 // A pod tries a forbidden program in a loop while a component fails. docs/development/benchmarks.md has the
 // method. Further files learn and restrict every kind of workload and container, remove each
 // capability of the agent, fill the disk of a node that evicts pods, upgrade beside a pod that is slow to stop,
-// and play the quick start, troubleshooting and the first step of break glass. The files gate-* show that a protected
+// and play the quick start, troubleshooting and the pauses of break glass. The files gate-* show that a protected
 // container waits while its node has no agent, and that the gate keeps no node down.
 
 import type { RunSuite } from '../../harness/runner/report.ts';

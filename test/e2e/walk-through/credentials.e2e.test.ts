@@ -140,7 +140,7 @@ beforeAll(async () => {
 });
 
 it('installs, and records the shell commands', async () => {
-  await typeSections('Check the nodes', 'Install the chart', 'Report');
+  await typeSections('Check the nodes', 'Install the chart', '1. Monitor and record');
   await writeSecret('1');
   const template = await readFile(join(import.meta.dirname, 'secret-users.yaml'), 'utf8');
   for (const [name, forms] of Object.entries(FORMS)) {
@@ -160,11 +160,11 @@ it('installs, and records the shell commands', async () => {
 it('shows no value of the Secret during the recording', expectNoSecret);
 
 it('allows the shell commands, the positional one by its own command, and denies', async () => {
-  await typeSections('Give each workload what it needs');
+  await typeSections('2. Allow what the applications need');
   const [, own = 'false'] =
     /as a host or a file:\n *(.*)/.exec(await reader.type(`${PLUGIN} violations -A`)) ?? [];
   await reader.type(`${own} --wait`);
-  await typeSections('Deny');
+  await typeSections('3. Protect what is ready');
   await reader.type(
     `${PLUGIN} workloads -n other -o csv`,
     Object.keys(FORMS).map((name) => `other,Deployment,${name},1,protected,…,limited…`),
@@ -183,7 +183,7 @@ it('serves each form after a rotation, and denies an injection into each', async
 });
 
 it('exports no value and no redaction mark, and shows no value at the end', async () => {
-  await typeSections('Bring in the rest', 'Commit the policy', 'Evidence for an audit');
+  await typeSections('4. Export the policy', 'Evidence for an audit');
   const exported = await readFile(
     join(started().cluster.user.directory, 'policies/cluster_only-images.yaml'),
     'utf8',

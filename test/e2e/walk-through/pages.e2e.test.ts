@@ -9,7 +9,6 @@ import { STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { pageSections } from '../../harness/whole-cluster/page-player.ts';
 import type { PlayedCommand } from '../../harness/whole-cluster/played-document.ts';
 import { blocksOf, PageReader } from './page-reader.ts';
-import { readProductionGuide } from './production-guide.ts';
 
 const PROTECT_CLUSTER = 'kubectl runtime-enforcer protect cluster --mode protect';
 
@@ -73,8 +72,8 @@ describe('guides', () => {
     await reader.type('kubectl -n shop rollout status deployment/web');
   });
 
-  describe('the alternatives in the guide for production', async () => {
-    const { alternatives } = await readProductionGuide();
+  describe('change a cluster policy', async () => {
+    const alternatives = await pageSections('guides/change-a-cluster-policy.md');
     const afterTrial = alternatives.findIndex(({ title }) => title === 'Take the protection back');
     assert(afterTrial > 0);
     it.each(alternatives.slice(0, afterTrial))('$title', (section) => reader.play(section));
@@ -88,7 +87,13 @@ describe('guides', () => {
     });
 
     it.each(alternatives.slice(afterTrial))('$title', (section) => reader.play(section));
-    it('takes the protection of the namespace back', async () => {
+    it('protects one namespace, and takes that back', async () => {
+      await reader.type('kubectl runtime-enforcer protect namespace shop', [
+        'Monitor mode denies nothing yet: it only reports violations.',
+      ]);
+      await reader.type('kubectl runtime-enforcer protect namespace shop --mode protect', [
+        'Successfully updated WorkloadPolicy "only-images" in namespace "shop" in "protect" mode.',
+      ]);
       await reader.type('kubectl runtime-enforcer unprotect namespace shop --yes');
     });
   });
@@ -154,17 +159,18 @@ describe('guides', () => {
     });
   });
 
-  describe('respond to a denial', async () => {
-    // The suite `alerts` plays the earlier sections, which need a cluster policy that denies shells.
-    const sections = await pageSections('guides/respond-to-a-denial.md');
-    const first = sections.findIndex(({ title }) => title === 'Allow a program');
-    assert(first >= 0);
+  describe('allow programs, and acknowledge a violation', async () => {
+    // The suite `alerts` plays the other sections of "Respond to a denial", which need a cluster policy that denies shells.
+    const responses = await pageSections('guides/respond-to-a-denial.md');
+    const acknowledgement = responses.find(({ title }) => title === 'Acknowledge a violation');
+    assert(acknowledgement);
+    const sections = (await pageSections('guides/allow-programs.md')).toSpliced(1, 0, acknowledgement);
     // These sections show only the command that resolves a violation.
     const deniedBefore = new Map([
       ['Acknowledge a violation', '/usr/bin/cat'],
       ['Allow many programs at once', '/usr/bin/ls'],
     ]);
-    it.each(sections.slice(first))('$title', async (section) => {
+    it.each(sections)('$title', async (section) => {
       const path = deniedBefore.get(section.title);
       if (path !== undefined) await causeDenial(path);
       await reader.play(section);

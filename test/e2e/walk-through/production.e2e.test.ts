@@ -11,13 +11,13 @@ import { STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { pageSections } from '../../harness/whole-cluster/page-player.ts';
 import type { PlayedSection } from '../../harness/whole-cluster/played-document.ts';
 import { blocksOf, PageReader } from './page-reader.ts';
-import { readProductionGuide } from './production-guide.ts';
 
 const INSTALLATION = await pageSections('operate/install.md');
-const { procedure: SECTIONS } = await readProductionGuide();
+const SECTIONS = await pageSections('guides/production.md');
 const PLUGIN = 'kubectl runtime-enforcer';
 const REQUEST = 'kubectl get --raw /api/v1/namespaces/shop/services/web:8080/proxy/Rome';
-const PREVIEW = `${PLUGIN} protect cluster --mode protect --ready-after 0 --dry-run`;
+const PROTECT_READY = `${PLUGIN} protect cluster --mode protect --ready-after 0`;
+const PREVIEW = `${PROTECT_READY} --dry-run`;
 const RUN_COPY =
   "import shutil, subprocess; subprocess.run([shutil.copy('/bin/sh', '/tmp/copy'), '-c', 'echo ran'])";
 const ALERT = 'ALERTS{alertname="RuntimeEnforcerExecutableDenied", namespace="shop", workload="web"}';
@@ -29,18 +29,11 @@ async function untilPrinted(command: string, text: string): Promise<void> {
   await expect.poll(() => reader.type(command), { timeout: STARTS_MS, interval: 3_000 }).toContain(text);
 }
 
-/** What happens on a cluster in use before the reader types a command. */
-async function prepareFor(title: string, command: string): Promise<void> {
-  if (command.includes('violationArguments=Record')) await reader.type(REQUEST, ['Hello Rome']);
-  if (command.endsWith('--from-violations -A --dry-run')) await untilPrinted(command, 'seen 4 times');
-  if (command.includes('rollout restart')) {
-    // The workload waits, so its policy only reports. A session does not hold it back.
-    const dropped = `kubectl -n shop exec deploy/web -- python3 -c "${RUN_COPY}"`;
-    await reader.type(dropped, ['ran']);
-    await reader.type(`${PLUGIN} policy exceptions -A`, [`…${UNTIL_READY_REASON}…`]);
-  }
-  if (title === 'Bring in the rest' && command.includes('--ready-after'))
-    await untilPrinted(PREVIEW, '1 is ready');
+/** A reader has days between the steps. The test waits until the reports have arrived instead. */
+async function prepareFor(command: string): Promise<void> {
+  if (command.includes('--from-violations'))
+    await untilPrinted(`${PLUGIN} policy allow only-images --from-violations -A --dry-run`, 'seen 4 times');
+  if (command === PREVIEW) await untilPrinted(PREVIEW, '1 is ready');
 }
 
 /** As the page says, the example needs no week. The reader accepts the entries. */
@@ -50,7 +43,7 @@ async function play({ title, parts }: PlayedSection): Promise<void> {
     const command = part.command
       .replace('--ready-after 7d', '--ready-after 0')
       .replace('--from-violations -A --wait', '$& --yes');
-    await prepareFor(title, command);
+    await prepareFor(command);
     await reader.play({ title, parts: [{ ...part, command }] });
   }
 }
@@ -80,28 +73,22 @@ it('has a workload that starts a shell before any text is recorded', async () =>
 
 it.each(SECTIONS)('$title', (section) => play(section));
 
-it('has started the recording with a command that the plugin has printed', () => {
-  const printed = [...reader.printed.values()].join('\n');
-  const changes = [...reader.printed.keys()].filter((command) =>
-    command.includes('violationArguments=Record'),
-  );
-  expect(changes).toHaveLength(1);
-  for (const command of changes) expect(printed).toContain(command.replace(' --wait', ''));
+it('has printed the second and the third command after the first', () => {
+  const printed = reader.printed.get(`${PLUGIN} protect cluster --restrict --record`);
+  expect(printed).toContain(`${PLUGIN} policy allow only-images --from-violations -A`);
+  expect(printed).toContain(`${PLUGIN} protect cluster --mode protect --ready-after 7d`);
 });
 
-it('has left nothing to do before the second round, and has noted the start from before the recording', () => {
-  const preview = reader.printed.get(PREVIEW);
-  expect(preview).not.toContain('warning: ');
-  expect(preview).toContain(
-    'Deployment shop/web: the workload started a shell whose command was not recorded',
-  );
+it('has left nothing to do before the third command', () => {
+  expect(reader.printed.get(PREVIEW)).not.toContain('warning: ');
 });
 
-it('ends with one policy, which the exported file has, and with no label, trial or recording', async () => {
+it('ends with one policy, which the exported file has, which still records, and with no label or trial', async () => {
   await reader.type(`${PLUGIN} policy diff -A -f policies/`, ['No differences found.']);
   const exported = await reader.type(`${PLUGIN} export -A`);
   expect(exported).toContain('kind: ClusterWorkloadPolicy');
-  expect(exported).not.toMatch(/trial|violationArguments|mode: monitor|kind: WorkloadPolicy/);
+  expect(exported).toContain('violationArguments: Record');
+  expect(exported).not.toMatch(/trial|mode: monitor|kind: WorkloadPolicy/);
   expect(await reader.type('kubectl get pods -A -l runtimeenforcer.kubewarden.io/policy -o name')).toBe('');
 });
 
@@ -111,4 +98,17 @@ it('has the alert for the denied injection', async () => {
   await expect
     .poll(async () => await prometheus.query(ALERT), { timeout: STARTS_MS, interval: 1_000 })
     .toMatchObject([{ alertstate: 'firing' }]);
+});
+
+it('keeps a workload that was not restarted in monitor mode, and protects it after the restart', async () => {
+  await reader.type(`${PLUGIN} unprotect cluster`);
+  await reader.type(`${PLUGIN} protect cluster`);
+  await reader.type(PROTECT_READY, ['Switched 0 workloads to protect mode, and left 1 in monitor mode.']);
+  // The policy only reports the copied program, and `kubectl exec` does not hold the workload back.
+  await reader.type(`kubectl -n shop exec deploy/web -- python3 -c "${RUN_COPY}"`, ['ran']);
+  await reader.type(`${PLUGIN} policy exceptions -A`, [`…${UNTIL_READY_REASON}…`]);
+  await reader.type('kubectl -n shop rollout restart deployment/web');
+  await reader.type('kubectl -n shop rollout status deployment/web');
+  await untilPrinted(PREVIEW, '1 is ready');
+  await reader.type(PROTECT_READY, ['Switched 1 workload to protect mode, and left none in monitor mode.']);
 });

@@ -44,8 +44,7 @@ export class Administrator {
   }
 
   async beginReporting(): Promise<void> {
-    await this.#desk.type(fromGuide('protect cluster --restrict'));
-    await this.#desk.type(fromGuide('violationArguments=Record'));
+    await this.#desk.type(fromGuide('protect cluster --restrict --record'));
   }
 
   /** Accepts the entries of the bulk grant unread. */

@@ -36,7 +36,7 @@ export const SCRIPTS = {
     ['policy allow only-images ns/shop --from-violations'],
   ],
   pauses: [
-    'unprotect deploy/web -n shop --for 1h --reason "incident 4711" --yes',
+    'unprotect deploy/web -n shop --for 1h --reason "incident 4711"',
     'unprotect namespace shop --for 1h --reason "incident 4711"',
     'unprotect cluster --for 1h --reason "incident 4711"',
     'unprotect deploy/web -n shop --mode monitor --yes',

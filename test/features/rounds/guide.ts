@@ -3,7 +3,10 @@ import { readFileSync } from 'node:fs';
 /** The first command of "Run in production" that has these words. A line break stands for the end of the command. */
 export function fromGuide(words: string): string {
   const guide = readFileSync(new URL('../../../docs/guides/production.md', import.meta.url), 'utf8');
-  const commands = Array.from(guide.matchAll(/^\$ kubectl runtime-enforcer (.*)/gm), ([, line = '']) => line);
+  const commands = Array.from(
+    guide.matchAll(/(?:^\$ |`)kubectl runtime-enforcer ([^`\n]*)/gm),
+    ([, line = '']) => line,
+  );
   const found = commands.find((line) => `${line}\n`.includes(words));
   if (found === undefined) throw new Error(`the guide has no command with "${words}"`);
   return found;

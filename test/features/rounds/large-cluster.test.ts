@@ -99,8 +99,7 @@ it(
       return output;
     }
 
-    await type(fromGuide('protect cluster --restrict'));
-    await type(fromGuide('violationArguments=Record'));
+    await type(fromGuide('protect cluster --restrict --record'));
     await cluster.advance('2s');
     // Every tenth group of five does not roll out, and its CronJobs do not run.
     const busy = applications.filter(({ index }) => Math.floor(index / 5) % 10 !== 9);
@@ -109,7 +108,6 @@ it(
     for (const start of [INJECTION, MINER]) expect(victim.workload.exec(...start)).toBe('reported');
     await pass(cluster, '7d');
 
-    await type(fromGuide('--from-violations -A --dry-run'));
     await type(fromGuide('--from-violations -A --wait'));
     const preview = await type(fromGuide('--ready-after 7d --dry-run'));
     let output = await type(fromGuide('--ready-after 7d\n'));
@@ -140,6 +138,6 @@ it(
 
     for (const command of findCommands(output, 'policy protect')) await type(`${command} --wait`);
     for (const start of [INJECTION, MINER]) expect(victim.workload.exec(...start)).toBe('denied');
-    expect(await type(fromGuide('--ready-after 7d\n'))).toContain('violationArguments=Omit');
+    expect(await type(fromGuide('--ready-after 7d\n'))).toContain('left none in monitor mode');
   },
 );
