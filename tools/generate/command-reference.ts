@@ -4,7 +4,7 @@ import { escapeMarkdown, toCodeList } from './markdown.ts';
 
 const PROGRAM = 'kubectl runtime-enforcer';
 /** An option that at least this many commands share is described once, at the top, instead of under each command. */
-const MIN_COMMANDS_OF_COMMON_OPTION = 5;
+const MIN_COMMANDS_OF_COMMON_OPTION = 3;
 
 /** Renders the reference of all the plugin's commands as Markdown. */
 export function commandReference(root: CommandSpec): string {
