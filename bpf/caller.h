@@ -27,8 +27,7 @@ static __always_inline __u32 namespace_of_caller(void)
 	}
 	if (!has_typed_cast)
 		return BPF_CORE_READ(mount, mnt_ns, ns.inum);
-	return ((struct mount *)bpf_rdonly_cast(mount, bpf_core_type_id_kernel(struct mount)))
-	    ->mnt_ns->ns.inum;
+	return TYPED(mount, mount)->mnt_ns->ns.inum;
 }
 
 /* Returns an enum caller. A program of the container stays CALLER_PROGRAM in another mount namespace. */

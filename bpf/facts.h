@@ -138,7 +138,7 @@ static __always_inline bool has_several_links(struct subject *file)
 	struct inode *inode;
 
 	if (has_typed_cast) {
-		path = bpf_rdonly_cast(path, bpf_core_type_id_kernel(struct path));
+		path = TYPED(path, path);
 		inode = path->dentry->d_inode;
 		return inode->i_nlink > 1 ||
 		       (!inode->i_hash.pprev && inode->i_sb->s_magic == OVERLAYFS_SUPER_MAGIC);

@@ -233,7 +233,7 @@ static __always_inline int check_mmap(struct file *file, unsigned long flags, en
 	 * test, so that a plain load would crash the kernel. Only the result of the cast may be read there.
 	 */
 	if (has_typed_cast)
-		file = bpf_rdonly_cast(file, bpf_core_type_id_kernel(struct file));
+		file = TYPED(file, file);
 	else if (!file)
 		return ALLOW;
 

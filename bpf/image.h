@@ -44,7 +44,7 @@ static __always_inline bool has_upper_copy(struct inode *inode, bool use_cast)
 
 	/* struct path only serves to load a pointer: its first field is one. */
 	if (use_cast)
-		return ((struct path *)bpf_rdonly_cast(after, bpf_core_type_id_kernel(struct path)))->mnt;
+		return TYPED(path, after)->mnt;
 	return bpf_probe_read_kernel(&upper, sizeof(upper), after) || upper;
 }
 

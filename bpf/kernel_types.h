@@ -302,4 +302,8 @@ struct trace_kprobe {
 /* Loads through its result are guarded, and return 0 where they fail. */
 extern void *bpf_rdonly_cast(void *pointer, __u32 type) __ksym __weak;
 
+/* Casts an address to a pointer to the kernel's struct TYPE. It needs Linux 6.2, see has_typed_cast. */
+#define TYPED(TYPE, ADDRESS)                                                                                 \
+	((struct TYPE *)bpf_rdonly_cast((void *)(ADDRESS), bpf_core_type_id_kernel(struct TYPE)))
+
 #endif

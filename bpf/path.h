@@ -164,7 +164,7 @@ static __always_inline bool is_root_mount(struct mount *mount, struct mount *top
 		return BPF_CORE_READ(mount, mnt_parent) == top &&
 		       BPF_CORE_READ(mount, mnt_mountpoint) == top->mnt.mnt_root;
 
-	struct mount *typed = bpf_rdonly_cast(mount, bpf_core_type_id_kernel(struct mount));
+	struct mount *typed = TYPED(mount, mount);
 	struct mount *below = typed->mnt_parent;
 
 	if (typed->mnt_mountpoint != below->mnt.mnt_root)

@@ -24,9 +24,6 @@
 /* The general registers at the start of struct pt_regs: all of them on x86-64, and x0 to x14 on arm64. */
 #define CALL_REGISTERS 15
 
-#define TYPED(TYPE, ADDRESS)                                                                                 \
-	((struct TYPE *)bpf_rdonly_cast((void *)(ADDRESS), bpf_core_type_id_kernel(struct TYPE)))
-
 /*
  * The cookie of a first probe is probe_cookie + 2 * its enum probed_hook, and that of a last probe is one
  * more. The value is random for each load, so that a program ignores the probes of other agents.
