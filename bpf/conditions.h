@@ -60,7 +60,7 @@ __attribute__((noinline)) int has_changed_caller(__u32 slot)
 	if (has_typed_task()) {
 		struct file *program = bpf_get_current_task_btf()->mm->exe_file;
 
-		if (program && is_image_file(program, container->flags, has_typed_cast))
+		if (program && is_image_file(read_file_pointers(program), container->flags, has_typed_cast))
 			return false;
 	}
 

@@ -10,6 +10,7 @@
 /* The exec that is checked. */
 struct exec {
 	struct linux_binprm *bprm;
+	struct file_pointers program;
 	struct task_struct *task;
 	struct mnt_namespace *namespace;
 	struct settings *node;
@@ -142,14 +143,14 @@ static __always_inline enum outcome unenforced_outcome(struct container *contain
 /* The kernel refuses writes to the file since the exec opened it, so its content cannot change any more. */
 static __always_inline bool is_unchanged(struct exec *exec, struct container *container)
 {
-	return is_image_file(exec->bprm->file, container->flags, has_typed_cast);
+	return is_image_file(exec->program, container->flags, has_typed_cast);
 }
 
 /* Builds the path of the file in the buffer, and stores its facts. */
 static __always_inline void read_facts(struct exec *exec, struct found *found, struct scratch *scratch,
 				       __u32 scratch_id)
 {
-	struct file *file = exec->bprm->file;
+	struct file *file = exec->program.file;
 	struct facts *facts = &scratch->facts;
 
 	facts->path = &file->f_path;
@@ -225,6 +226,7 @@ static __always_inline int check_exec(struct linux_binprm *bprm, enum attachment
 	struct mnt_namespace *namespace = task->nsproxy->mnt_ns;
 	struct exec exec = {
 	    .bprm = bprm,
+	    .program = read_file_pointers(bprm->file),
 	    .task = task,
 	    .namespace = namespace,
 	    .node = node_settings(),

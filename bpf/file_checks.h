@@ -194,15 +194,16 @@ static __always_inline int check_interpreter(struct linux_binprm *bprm, enum att
 	if (bprm->interp == bprm->filename)
 		return ALLOW;
 
+	struct file_pointers interpreter = read_file_pointers(bprm->file);
 	__u64 policies = find_policies(&found);
 
 	if (passes_any_file(USE_INTERPRETER, policies) ||
 	    (passes_image_file(USE_INTERPRETER, policies) &&
-	     is_image_file(bprm->file, found.container->flags, has_typed_cast)) ||
+	     is_image_file(interpreter, found.container->flags, has_typed_cast)) ||
 	    is_node_emulator(bprm))
 		return ALLOW;
-	return check_file(&found, (struct used_file){&bprm->file->f_path, USE_INTERPRETER, false}, attachment,
-			  HOOK_INTERPRETER);
+	return check_file(&found, (struct used_file){&interpreter.file->f_path, USE_INTERPRETER, false},
+			  attachment, HOOK_INTERPRETER);
 }
 
 /* With READ_IMPLIES_EXEC, the kernel adds PROT_EXEC. The LSM hook sees that, and fmod_ret does not. */
@@ -237,8 +238,9 @@ static __always_inline int check_mmap(struct file *file, unsigned long flags, en
 	else if (!file)
 		return ALLOW;
 
-	if (!file->f_inode || (passes_image_file(USE_LIBRARY, policies) &&
-			       is_image_file(file, found.container->flags, has_typed_cast)))
+	if (!file->f_inode ||
+	    (passes_image_file(USE_LIBRARY, policies) &&
+	     is_image_file(read_file_pointers(file), found.container->flags, has_typed_cast)))
 		return ALLOW;
 
 	struct task_struct *task = (void *)bpf_get_current_task();
@@ -280,12 +282,13 @@ static __always_inline int report_script(struct file *file, enum attachment atta
 	if (file->f_flags & (O_ACCMODE | OPEN_FOR_EXEC) || file->f_mode & FMODE_NOACCOUNT)
 		return ALLOW;
 
-	struct inode *inode = file->f_inode;
+	struct file_pointers script = read_file_pointers(file);
 	struct found found = {};
 
-	if (inode->i_sb->s_magic != OVERLAYFS_SUPER_MAGIC || !has_upper_copy(inode, has_typed_cast) ||
+	if (script.super_block->s_magic != OVERLAYFS_SUPER_MAGIC ||
+	    !has_upper_copy(script.inode, has_typed_cast) ||
 	    passes_any_file(USE_SCRIPT, find_policies(&found)) ||
-	    inode->i_sb->s_dev != root_device(found.container->flags) ||
+	    script.super_block->s_dev != root_device(found.container->flags) ||
 	    !is_script_argument((__u64)BPF_CORE_READ(file, f_path.dentry)))
 		return ALLOW;
 	return check_file(&found, (struct used_file){&file->f_path, USE_SCRIPT, false}, attachment,

@@ -25,6 +25,26 @@ struct ovl_fields {
 	unsigned long flags;
 };
 
+/*
+ * The pointers that lead from an open file to its file system.
+ *
+ * Newer kernels treat the arguments of an LSM hook, the current task and some of their fields as "trusted".
+ * When a program loads a pointer through a trusted one, the verifier searches all types of the kernel by
+ * name, up to four times, and does so again for every branch that leads to the load. Each search delays the
+ * agent's start by more than a million instructions. So a program reads these pointers before it branches.
+ */
+struct file_pointers {
+	struct file *file;
+	struct inode *inode;
+	struct super_block *super_block;
+};
+
+/* The verifier must know the type of `file`. */
+static __always_inline struct file_pointers read_file_pointers(struct file *file)
+{
+	return (struct file_pointers){file, file->f_inode, file->f_inode->i_sb};
+}
+
 static __always_inline __u32 root_device(__u32 container_flags)
 {
 	return container_flags >> CONTAINER_DEVICE_SHIFT;
@@ -71,12 +91,13 @@ __attribute__((noinline)) int is_in_renamed_directory(__u64 dentry_address)
 	return true;
 }
 
-/* The fast path. The verifier must know the type of `file`. */
-static __always_inline bool is_image_file(struct file *file, __u32 container_flags, bool use_cast)
+/* The fast path. */
+static __always_inline bool is_image_file(struct file_pointers pointers, __u32 container_flags, bool use_cast)
 {
-	struct inode *inode = file->f_inode;
+	struct file *file = pointers.file;
 
-	return inode->i_sb->s_dev == root_device(container_flags) && !has_upper_copy(inode, use_cast) &&
+	return pointers.super_block->s_dev == root_device(container_flags) &&
+	       !has_upper_copy(pointers.inode, use_cast) &&
 	       (container_flags & CONTAINER_FIXED_DIRECTORIES ||
 		!is_in_renamed_directory((__u64)BPF_CORE_READ(file, f_path.dentry)));
 }

@@ -82,6 +82,10 @@ __attribute__((noinline)) int origin_of(__u32 slot)
  */
 static __always_inline bool is_runtime_bootstrap(struct task_struct *task, struct settings *node)
 {
+	/* The result of a cast is not trusted, so the verifier is faster. See struct file_pointers. */
+	if (has_typed_cast)
+		task = TYPED(task_struct, task);
+
 	struct task_struct *parent = task->real_parent;
 	struct found found = {};
 
