@@ -57,7 +57,7 @@ static __always_inline __u32 describe_file(struct subject *file, enum file_use u
 
 	if (use == USE_PROGRAM && !has_flag(policy, POLICY_DENIES_DRIFT | POLICY_ALLOWS_IMAGE_FILES))
 		return flags;
-	if (facts_of(file)->reason == REASON_CALLER && is_caller_doubtful(file, policy))
+	if (use == USE_PROGRAM && facts_of(file)->reason == REASON_CALLER && is_caller_doubtful(file, policy))
 		flags |= EVENT_CALLER_CHANGED;
 	return flags | describe_state(file, use);
 }
@@ -81,7 +81,8 @@ __attribute__((noinline)) int keep_name_of_shell(__u32 scratch_id, __u64 policy)
 }
 
 /* Without a buffer, every check is a violation that is counted and has no record. */
-__attribute__((noinline)) int report_violation(__u32 scratch_id, __u32 slot, __u64 policy, __u32 use)
+static __always_inline enum verdict report_violation(__u32 scratch_id, __u32 slot, __u64 policy,
+						     enum file_use use)
 {
 	struct subject file = {scratch_by_id(scratch_id), scratch_id};
 	struct binding binding = {bpf_map_lookup_elem(&containers, &slot), policy, slot};
@@ -114,6 +115,17 @@ __attribute__((noinline)) int report_violation(__u32 scratch_id, __u32 slot, __u
 	return verdict;
 }
 
+__attribute__((noinline)) int report_program(__u32 scratch_id, __u32 slot, __u64 policy)
+{
+	return report_violation(scratch_id, slot, policy, USE_PROGRAM);
+}
+
+/* Like apply_rules_to_file, this second copy leaves out what only an exec needs, such as its arguments. */
+__attribute__((noinline)) int report_file(__u32 scratch_id, __u32 slot, __u64 policy, __u32 use)
+{
+	return use != USE_PROGRAM ? report_violation(scratch_id, slot, policy, use) : VERDICT_DENIED;
+}
+
 /* The report is no part of the rules' function, because nested calls share 512 bytes of stack. */
 static __always_inline enum verdict check_policy(struct subject *file, enum file_use use,
 						 struct binding *binding)
@@ -122,9 +134,10 @@ static __always_inline enum verdict check_policy(struct subject *file, enum file
 				   ? apply_rules_to_program(file->scratch_id, binding->policy)
 				   : apply_rules_to_file(file->scratch_id, binding->policy, use);
 
-	return verdict == VERDICT_DENIED
-		   ? report_violation(file->scratch_id, binding->slot, binding->policy, use)
-		   : verdict;
+	if (verdict != VERDICT_DENIED)
+		return verdict;
+	return use == USE_PROGRAM ? report_program(file->scratch_id, binding->slot, binding->policy)
+				  : report_file(file->scratch_id, binding->slot, binding->policy, use);
 }
 
 #endif
