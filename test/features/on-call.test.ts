@@ -7,6 +7,12 @@ import {
   TEMPORARY_EXCEPTIONS_KEY,
 } from '@runtime-enforcer/api/resources/api-names';
 import { formatPauseRequest } from '@runtime-enforcer/api/resources/pause-request';
+import {
+  MAX_TEMPORARY_BYTES,
+  readStoredExceptions,
+  toStoredExceptions,
+  withStoredExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { describe, expect, it } from 'vitest';
@@ -280,5 +286,31 @@ it("leaves room for the administrator's pause, however many pauses are requested
   await cluster.untilQuiet();
   expect(JSON.stringify(cluster.log)).toContain('the policy has no room');
   await cluster.run(PAUSE_WEB);
+  expect(outcomes()).toEqual(['reported', 'denied']);
+});
+
+it("does not take the last room of a policy that is almost full of an administrator's exceptions", async () => {
+  const { cluster, outcomes } = await startProtected('namespace shop');
+  await cluster.run(PAUSE_WEB.replace('web', 'cart'), OLGA);
+  const { metadata } = cluster.policy('only-images') ?? { metadata: {} };
+  const exceptions = [...readStoredExceptions(metadata).exceptions];
+  const until = new Date(Date.now() + 3_600_000).toISOString();
+  const roomLeft = () => MAX_TEMPORARY_BYTES - (toStoredExceptions(exceptions)?.text.length ?? 0);
+  while (roomLeft() > 1_200) {
+    const workload = { kind: 'Job', name: `job-${exceptions.length}` };
+    exceptions.push({ workload, until, reason: 'x'.repeat(500), mode: 'monitor', temporary: true });
+  }
+  await cluster.request({
+    method: 'PATCH',
+    path: objectPath({ resource: POLICIES, namespace: 'shop', name: 'only-images' }),
+    patchType: 'application/merge-patch+json',
+    body: { metadata: withStoredExceptions({}, toStoredExceptions(exceptions)) },
+  });
+  const request = requestAt(0).replace('workload=', 'workload=Job/other');
+  await writeRequest(cluster, 'only-images', request + 'x'.repeat(roomLeft() - 200));
+  await cluster.untilQuiet();
+
+  await cluster.run(PAUSE_WEB);
+  await cluster.run(END_WEB.replace('web', 'cart'), OLGA);
   expect(outcomes()).toEqual(['reported', 'denied']);
 });

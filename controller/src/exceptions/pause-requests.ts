@@ -20,6 +20,7 @@ import { toUserName } from '@runtime-enforcer/api/resources/authors';
 import { parsePauseRequest, type PauseRequest } from '@runtime-enforcer/api/resources/pause-request';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import {
+  MAX_TEMPORARY_BYTES,
   readStoredExceptions,
   toStoredExceptions,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
@@ -33,6 +34,8 @@ import type { ExpiryOptions } from './exception-expiry.ts';
 
 /** The room for requested pauses in one policy. It leaves three quarters of the annotation to the administrators. */
 const MAX_PAUSE_BYTES = 32 * 1024;
+/** The room that a request must leave free in the annotation, so that an administrator's pause still fits. */
+const RESERVED_BYTES = 8 * 1024;
 
 /** Labels and annotations as a merge patch, in which null removes a key. */
 type Edits = Readonly<Partial<Record<'labels' | 'annotations', Readonly<Record<string, string | null>>>>>;
@@ -121,7 +124,10 @@ function toEdits(
   const added: PolicyException = { ...wanted, mode: 'monitor', since: now.toISOString(), temporary: true };
   if (wanted.until !== undefined) pauses.push(added);
   const after = [...exceptions.filter((each) => !before.includes(each)), ...pauses];
-  if (!fitsIntoAnnotation(pauses, MAX_PAUSE_BYTES) || !fitsIntoAnnotation(after))
+  const hasRoom =
+    fitsIntoAnnotation(pauses, MAX_PAUSE_BYTES) &&
+    fitsIntoAnnotation(after, MAX_TEMPORARY_BYTES - RESERVED_BYTES);
+  if (wanted.until !== undefined && !hasRoom)
     return {
       problem: 'the policy has no room for it. End some pauses, or pause the whole namespace instead',
     };
