@@ -236,6 +236,26 @@ it('keeps a pause when git applies the policy, and lets no file name its user', 
   expect(web.exec(...MINER)).toBe('denied');
 });
 
+it('applies a file that was saved while a request was waiting, and ignores that request', async () => {
+  const { cluster, web } = await startProtected();
+  const fileOf = (allowed: string, request: string) => ({
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { name: 'own', annotations: { [PAUSE_REQUEST_ANNOTATION]: request } },
+    spec: {
+      mode: 'protect',
+      binding: { allPods: true },
+      defaultRules: { executables: { allowed: [allowed] } },
+    },
+  });
+  for (const file of [fileOf('/old', requestAt(-86_400_000)), fileOf('/new', requestAt(0))]) {
+    await cluster.apply(file);
+    await cluster.untilQuiet();
+    expect(cluster.policy('own')?.['spec']).toMatchObject(file.spec);
+    expect(web.exec(...MINER)).toBe('denied');
+  }
+});
+
 it('fails if no leader answers, and a later leader drops the request', async () => {
   const { cluster, outcomes } = await startProtected('cluster');
   const held = cluster.api.holdEvents((_, user) => user === CONTROLLER_USER);

@@ -6,6 +6,7 @@ import {
   CLUSTER_POLICY_LABEL,
   GRANTED_AT_ANNOTATION,
   GRANTED_BY_ANNOTATION,
+  PAUSE_REQUEST_ANNOTATION,
   PAUSED_BY_ANNOTATION,
 } from '@runtime-enforcer/api/resources/api-names';
 import { type SpecChange, toUserName } from '@runtime-enforcer/api/resources/authors';
@@ -59,6 +60,9 @@ export function* recordAuthors(request: AdmissionRequest, now: Date): Steps<Admi
   const times = { ...before, annotation: previous[GRANTED_AT_ANNOTATION] };
   annotations.set(GRANTED_AT_ANNOTATION, recordExceptionAuthors(times, ending, change.time));
   annotations.set(PAUSED_BY_ANNOTATION, previous[PAUSED_BY_ANNOTATION]);
+  // A request for a pause that comes with other changes is from a backup or a saved file. It is discarded, because
+  // refusing it would keep the policy from being restored.
+  annotations.set(PAUSE_REQUEST_ANNOTATION, previous[PAUSE_REQUEST_ANNOTATION]);
   patch.push({ op: 'add', path: '/metadata/annotations', value: Object.fromEntries(annotations) });
   return { allowed: true, patch };
 }

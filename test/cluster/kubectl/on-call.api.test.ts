@@ -216,6 +216,34 @@ it('cannot change or create a policy with a server-side apply', async () => {
   );
 });
 
+it('cannot change a rule with a JSON patch, whereas a role with patch alone still can', async () => {
+  const body = [{ op: 'replace', path: '/spec/mode', value: 'monitor' }];
+  const patchType = 'application/json-patch+json';
+  const request = {
+    method: 'PATCH',
+    path: pathOf('own'),
+    query: { dryRun: 'All' },
+    patchType,
+    body,
+  } as const;
+  expect(await attempt(olgaClient, request)).toMatchObject(refusal(ONLY_REQUEST));
+
+  const clusterRules = [{ apiGroups: [GROUP], resources: ['workloadpolicies'], verbs: ['patch'] }];
+  const { client } = await node.plane.serviceAccount('shop', 'pipeline', { clusterRules });
+  expect(await attempt(client, request)).toBe('done');
+});
+
+it('restores a policy from a backup that holds a request, and drops the request', async () => {
+  for (const startMs of [Date.now(), Date.now() - 24 * HOUR_MS]) {
+    const metadata = { name: 'restored', annotations: requestOf({}, startMs) };
+    const args = ['create', '--dry-run=server', '-o', 'json', '-f', '-'];
+    const input = JSON.stringify({ ...OWN_POLICY, metadata });
+    const { code, stdout, stderr } = await node.shell.kubectl(args, { input });
+    expect(code, stderr).toBe(0);
+    expect(stdout).not.toContain(PAUSE_REQUEST_ANNOTATION);
+  }
+});
+
 it('says how long a pause may last, and which command needs another role', async () => {
   expect(await plugin('unprotect deploy/web --for 5h --reason incident', olga, 1)).toContain('at most 4h');
   await plugin('unprotect namespace shop --mode monitor --yes', olga, 1);
