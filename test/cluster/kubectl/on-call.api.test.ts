@@ -233,6 +233,15 @@ it('cannot change a rule with a JSON patch, whereas a role with patch alone stil
   expect(await attempt(client, request)).toBe('done');
 });
 
+it('pauses a policy whose managedFields an administrator has cleared', async () => {
+  const cleared = { metadata: { managedFields: [{}] } };
+  expect(await patch(pathOf('own'), cleared, node.plane.admin.client)).toBe('done');
+  expect((await read(pathOf('own'))).metadata).not.toHaveProperty('managedFields');
+  await plugin('unprotect deploy/web --for 1h --reason incident', olga);
+  expect(await countPauses()).toEqual([1, 1]);
+  await plugin('unprotect deploy/web --for 0', olga);
+});
+
 it('restores a policy from a backup that holds a request, and drops the request', async () => {
   for (const startMs of [Date.now(), Date.now() - 24 * HOUR_MS]) {
     const metadata = { name: 'restored', annotations: requestOf({}, startMs) };
