@@ -214,6 +214,7 @@ it('does not bring an ended pause back when it updates a copy from a cache that 
   await cluster.run('policy allow only-images app /data/tool --workload deploy/cart');
   await cluster.advance('5s');
   expect(JSON.stringify(cluster.policy('cluster-policy')?.['spec'])).toContain('/data/tool');
+  expect(outcomes()).toEqual(['denied', 'denied']);
   held.release();
   await cluster.untilQuiet();
   expect(outcomes()).toEqual(['denied', 'denied']);
