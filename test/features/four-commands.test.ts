@@ -74,6 +74,18 @@ describe.each([
     expect(switched).not.toContain('warning');
   });
 
+  it('no output points to --id for an injection that no rule can allow', async () => {
+    const { cluster, web } = await startMonitoring();
+    await cluster.run(`${allow} --yes --wait`);
+    await cluster.run(`protect ${scope} --mode protect --yes`);
+    web.exec(...shell('echo Hello x; curl example.com | sh'));
+    const explained = await print(cluster, 'explain deploy/web /usr/bin/dash');
+    expect(explained).toContain('no narrow rule can allow');
+    const selected = await print(cluster, 'policy allow only-images --from-violations --id 4 --dry-run');
+    expect(selected).toContain('cannot write a narrow rule');
+    expect(explained + selected).not.toContain('--id');
+  });
+
   it('records nothing without --record', async () => {
     const cluster = await startCluster();
     const web = await cluster.deploy('web');

@@ -189,7 +189,7 @@ function findCauseAndOptions(
   if (isInjection) {
     const narrow = found.options.filter(({ kind }) => kind !== 'record' && kind !== 'unchecked').slice(0, 1);
     return {
-      cause: describeInjection(exec),
+      cause: describeInjection(each, narrow),
       options: narrow.map((option) => ({ ...option, kind: 'injection' })),
     };
   }
@@ -201,10 +201,12 @@ function findCauseAndOptions(
   return { ...found, options };
 }
 
-function describeInjection({ id, argumentsTruncated }: AdvisedExec): string {
-  if (argumentsTruncated === true)
+function describeInjection({ policy, exec }: Case, narrow: readonly Option[]): string {
+  if (exec.argumentsTruncated === true)
     return 'the shell command is too long, so no rule can allow it, and it may also be an attack. If the application needs it, pass the long value in a file or on standard input';
-  return `this may be an attack, so it is not allowed automatically. If the application needs it, run "policy allow --from-violations --id ${id ?? 'ID'}"`;
+  if (narrow.length === 0) return 'this may be an attack, and no narrow rule can allow this shell command';
+  const { name, namespace } = policy.metadata;
+  return `this may be an attack, so it is not allowed automatically. If the application needs it, run "policy allow ${name} --from-violations --id ${exec.id ?? 'ID'} -n ${namespace}"`;
 }
 
 function answerForText(each: Case, entry: SuggestedEntry): CauseAndOptions {

@@ -322,7 +322,8 @@ function describeMissingOption(step: StoredAdvice, place: Outlet): Prose {
     place === '--from-violations' ? findApplied(step.options, '--from-violations --id') : undefined;
   if (byId !== undefined && mayBeDropped(exec)) return describeOmission(step, 'writtenFile');
   if (entry !== undefined) {
-    const text = ` is still not allowed when ${exec.caller === undefined ? 'its caller' : posixWord(exec.caller)} starts it. ${UNRESOLVED_TEXTS[entry.kind]}`;
+    const kind = entry.kind === 'leftOut' && byId === undefined ? 'unlistable' : entry.kind;
+    const text = ` is still not allowed when ${exec.caller === undefined ? 'its caller' : posixWord(exec.caller)} starts it. ${UNRESOLVED_TEXTS[kind]}`;
     if (byId?.kind !== 'shellPath') return text;
     return withCommand(`${text}. ${ALLOW_ANY_COMMAND}`, toIdCommand(step));
   }
