@@ -163,6 +163,21 @@ describe('a namespace whose policy has the name of the cluster policy', () => {
     expect(await cluster.run(`${ALLOW_IN_SHOP} --yes`)).toContain('1 shell command in ClusterWorkloadPolicy');
   });
 
+  it('explain prints no command to paste for an injection that only one of the policies recognizes', async () => {
+    const cluster = await startCluster();
+    await cluster.run('protect namespace shop --restrict --record');
+    const web = await cluster.deploy('web');
+    for (const greeting of GREETINGS) web.exec(...greeting);
+    await cluster.untilQuiet();
+    await cluster.run(`${ALLOW_IN_SHOP} --yes --wait`);
+    await cluster.run('protect namespace shop --mode protect --yes');
+    await cluster.run('protect cluster --restrict --record');
+    web.exec(...shell('echo Hello Oslo;id'));
+    const explained = await print(cluster, 'explain deploy/web /usr/bin/dash');
+    expect(explained).toContain('allow it in cluster policy only-images with "policy set');
+    expect(findCommands(explained, 'policy set')).toEqual([]);
+  });
+
   it('ns/NAME is refused if no policy of that name denies shells', async () => {
     const cluster = await startWith('protect namespace shop');
     expect(await print(cluster, `${ALLOW_IN_SHOP} --yes`)).toContain(

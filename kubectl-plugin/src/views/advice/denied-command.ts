@@ -29,8 +29,15 @@ const NO_SIGN =
  */
 export function adviseOnDeniedCommand(steps: readonly Advice[]): Message[] | undefined {
   if (steps.some(({ entry, exec }) => entry === undefined || exec.arguments === undefined)) return undefined;
+  // Each policy compares the shell command with its own rules, so only one of them may recognize an injection.
+  const isSuspected = steps.some(isInjection);
   const allowing = steps
-    .map((step) => adviseOnAllowing(step, steps.length > 1 ? ` in ${namePolicy(step.policy)}` : ''))
+    .map((step) =>
+      adviseOnAllowing(step, {
+        isSuspected,
+        where: steps.length > 1 ? ` in ${namePolicy(step.policy)}` : '',
+      }),
+    )
     .filter((each) => each !== undefined);
   if (allowing.length < steps.length) return undefined;
   // The cause of a suspected injection would only repeat its sign.
@@ -44,15 +51,18 @@ export function adviseOnDeniedCommand(steps: readonly Advice[]): Message[] | und
 }
 
 /** @param where the words that name the policy, or nothing if the exec violates only one */
-function adviseOnAllowing(step: Advice, where: string): Message[] | undefined {
+function adviseOnAllowing(
+  step: Advice,
+  { isSuspected, where }: { readonly isSuspected: boolean; readonly where: string },
+): Message[] | undefined {
   const permission = { text: describePermission(step.policy) };
   const commands = listAllowCommands([step], 'explain');
-  if (commands.length > 0) return [{ text: `To allow it${where}:`, commands }, permission];
+  if (commands.length > 0 && !isSuspected) return [{ text: `To allow it${where}:`, commands }, permission];
   const option = findSingleRule(step);
   if (option === undefined) return undefined;
   const command = optionCommand(step, option);
   // A responder may paste every command that stands on a line of its own, and must not allow an injection that way.
-  const advice = isInjection(step)
+  const advice = isSuspected
     ? {
         text: prose`If you know that the application itself needs it, allow it${where} with "${command.short()}"`,
       }
