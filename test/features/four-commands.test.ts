@@ -1,6 +1,7 @@
 // The way to production: monitor and record, allow the shell commands, protect what is ready, and export. The same
 // tests run for the policy of a namespace and for the cluster policy.
 import { describe, expect, it } from 'vitest';
+import { runAction } from '../../kubectl-plugin/src/ui/server/run-action.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import { findCommands, listWaiting, MINER, pass, shell } from './rounds/scene.ts';
 
@@ -72,6 +73,18 @@ describe.each([
     const switched = await cluster.run(gradual);
     expect(switched).toContain('Switched 1 workload');
     expect(switched).not.toContain('warning');
+  });
+
+  it("the page's switch to protect mode suggests --ready-after if a workload is not ready", async () => {
+    const { cluster } = await startMonitoring();
+    const change = { name: 'only-images', mode: 'protect' } as const;
+    const action =
+      scope === 'cluster'
+        ? ({ kind: 'protectCluster', ...change } as const)
+        : ({ kind: 'setMode', namespace: 'shop', ...change } as const);
+    const target = { client: cluster.api.client, signal: new AbortController().signal };
+    const preview = await cluster.finish(runAction(target, action, { kind: 'preview' }));
+    expect(JSON.stringify(preview)).toContain(gradual);
   });
 
   it('no output points to --id for an injection that no rule can allow', async () => {

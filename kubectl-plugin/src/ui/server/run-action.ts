@@ -2,6 +2,7 @@
 // planning code as the corresponding command. Running actions are tracked, so that the page can show their progress and
 // stop them.
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';
@@ -254,7 +255,7 @@ async function makePlan(
       };
     }
     case 'setMode':
-      return await planMode(connection, action.name, action.mode);
+      return await planModeChange(connection, action);
     case 'bind':
       return await planBinding(connection, parseWorkload(action.workload), action.name);
     case 'protectWorkloads':
@@ -279,6 +280,22 @@ async function makePlan(
       };
     }
   }
+}
+
+/**
+ * Returns a plan to change the mode of a namespace's policy. The policy for all pods is switched to protect mode as by
+ * `protect namespace`, because only that command checks whether the workloads are ready.
+ */
+async function planModeChange(
+  connection: Connection,
+  { namespace, name, mode }: Extract<Action, { kind: 'setMode' }>,
+): Promise<Plan> {
+  if (mode === 'protect') {
+    const { namespaceWide } = summarizePolicies(await listPolicies(connection.reader, namespace));
+    if (namespaceWide?.metadata.name === name)
+      return await planNamespaceProtection(connection, [namespace], { mode, converts: false });
+  }
+  return await planMode(connection, name, mode);
 }
 
 /**
