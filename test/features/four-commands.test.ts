@@ -87,6 +87,19 @@ describe.each([
     expect(JSON.stringify(preview)).toContain(gradual);
   });
 
+  it('prints a separate command for a shell command that was denied before the pause for a release', async () => {
+    const { cluster, web } = await startMonitoring();
+    await cluster.run(`${allow} --yes --wait`);
+    await cluster.run(`protect ${scope} --mode protect --yes`);
+    expect(web.exec(...shell('uptime'))).toBe('denied');
+    await cluster.run('unprotect deploy/web --for 1h --reason release');
+    web.exec(...shell('uptime'));
+    const [separate = ''] = findCommands(await print(cluster, `${allow} --yes --wait`), 'policy set');
+    await cluster.run(separate);
+    await cluster.run('unprotect deploy/web --for 0');
+    expect(web.exec(...shell('uptime'))).toBe('allowed');
+  });
+
   it('no output points to --id for an injection that no rule can allow', async () => {
     const { cluster, web } = await startMonitoring();
     await cluster.run(`${allow} --yes --wait`);

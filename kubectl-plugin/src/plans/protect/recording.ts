@@ -72,7 +72,7 @@ export function describeRecordings(policies: readonly (WorkloadPolicy | ClusterW
   ]);
   if (!parts.some(isRecording)) return [];
   return [
-    `The arguments of violations are still being recorded, so a denied shell shows its command. Note that ${RECORDING_COST}. To decide whether to keep recording, see the manual: docs/reference/shell-commands.md#recording-arguments`,
+    `The arguments of violations are still being recorded, so a denied shell shows its command. Note that ${RECORDING_COST}. To decide whether to keep recording, see the manual: docs/guides/production.md#decide-whether-to-keep-recording`,
   ];
 }
 
