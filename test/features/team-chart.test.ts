@@ -41,6 +41,9 @@ it('a team goes from monitoring to a release and a pause, and never changes the 
   await runAsTeam(allow);
   await runAsTeam('protect namespace shop --mode protect --ready-after 7d');
   const first = await runAsTeam(fromGuide('export -n'));
+  // A server-side apply treats the list as one value, so Helm 4 reports a conflict unless the file equals it exactly.
+  const exceptionsOf = (policy: unknown) => (policy as { spec: { exceptions: unknown } }).spec.exceptions;
+  expect(exceptionsOf(parse(first))).toEqual(exceptionsOf(cluster.policy('only-images')));
   await sync(first);
   const decide = () => [USUAL, NEW, MINER].map((start) => orders.pods[0]?.decide(...start).verdict);
   expect(decide()).toEqual(['allowed', 'denied', 'denied']);

@@ -43,7 +43,7 @@ const HISTORY = [
   PAUSE_REQUEST_ANNOTATION,
   PAUSED_BY_ANNOTATION,
 ];
-/** Default values that an export leaves out, because the API server fills them in again. */
+/** Default values that an export leaves out, because the API server fills them in again. Exceptions keep them. */
 const DEFAULTS = new Map<string, unknown>([
   ['autoBind', false],
   ['unlistedContainers', 'allow'],
@@ -66,19 +66,26 @@ export function toExported({ kind = '', metadata, spec }: StoredPolicy): PlainOb
   if (Object.keys(labels).length > 0) exportedMetadata['labels'] = sorted(Object.entries(labels));
   if (lasting.length > 0) exportedMetadata['annotations'] = sorted(lasting);
 
-  const { mode, binding, ...others } = withoutDefaults(spec ?? {}) as PlainObject;
+  // A server-side apply compares the whole list of exceptions with the stored one before it fills in defaults. Without
+  // its defaults the list would differ, and Helm 4 would refuse to adopt the policy because of a conflict.
+  const { exceptions } = (spec ?? {}) as PlainObject;
+  const { mode, binding, ...others } = withoutDefaults(spec ?? {}) as Record<string, unknown>;
+  if (exceptions !== undefined) others['exceptions'] = withoutDefaults(exceptions, new Map());
   const hasBinding = Object.keys(binding ?? {}).length > 0;
   const exportedSpec = hasBinding ? { mode, binding, ...others } : { mode, ...others };
   return { apiVersion: API_VERSION, kind, metadata: exportedMetadata, spec: exportedSpec };
 }
 
-function withoutDefaults(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(withoutDefaults);
+/** Removes the fields that have their value in `defaults`, and sorts the keys of each map. */
+function withoutDefaults(value: unknown, defaults = DEFAULTS): unknown {
+  if (Array.isArray(value)) return value.map((each) => withoutDefaults(each, defaults));
   if (typeof value !== 'object' || value === null) return value;
-  const kept = Object.entries(value).filter(([key, each]) => DEFAULTS.get(key) !== each);
+  const kept = Object.entries(value).filter(([key, each]) => defaults.get(key) !== each);
   // Do not remove defaults inside `matchLabels`. Its keys are label names, and a label that happens to have the name
   // and value of a default field must stay.
-  return sorted(kept.map(([key, each]) => [key, key === 'matchLabels' ? each : withoutDefaults(each)]));
+  return sorted(
+    kept.map(([key, each]) => [key, key === 'matchLabels' ? each : withoutDefaults(each, defaults)]),
+  );
 }
 
 function sorted<Value>(entries: readonly (readonly [string, Value])[]): Record<string, Value> {

@@ -82,6 +82,19 @@ describe.each([
   });
 });
 
+it('Helm adopts the exported policy of a namespace with its exceptions, and takes a later export', async () => {
+  const allow = (text: string) =>
+    run(`${PLUGIN} policy set only-images app allowedShellCommands+=${text} --workload deploy/team`);
+  const syncExport = async () => await syncByHelm('team', [await run(`${PLUGIN} export only-images`)]);
+  await run(`${PLUGIN} protect namespace shop --restrict --record`);
+  await allow('date');
+  await syncExport();
+  await run(`${PLUGIN} policy handover only-images --yes`);
+  await allow('pwd');
+  await syncExport();
+  expect(await run(`${PLUGIN} export only-images`)).toMatch(/- date\n +- pwd/);
+});
+
 it("has no repair that deletes a parent chart's other objects", async () => {
   const plane = await startControlPlane();
   onTestFinished(() => plane.stop());
