@@ -41,7 +41,7 @@ it("does not doubt the violation of an allow-list if the namespace's policy has 
   expect(preview).toMatch(/it is not known whether.*\n.*\n +\/usr\/bin\/early/);
 });
 
-it.each(['policy protect web'])(
+it.each(['policy protect web', 'protect deploy/web --mode protect'])(
   '"%s" says if the shell commands of a workload vary too much for a rule',
   async (line) => {
     const cluster = await startCluster();

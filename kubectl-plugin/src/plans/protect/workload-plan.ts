@@ -34,7 +34,7 @@ import { type Batch, CONTINUE, type Plan, type PlanStep, toWarnings, type Task }
 import { planPromotion } from '../proposals/promotion.ts';
 import { forecastSwitch } from '../../forecast/forecast.ts';
 import type { Namespace } from '../../model/namespace.ts';
-import { warnOfDenials } from '../../views/advice/denial-warning.ts';
+import { warnOfDenials, warnOfUnlistable } from '../../views/advice/denial-warning.ts';
 import { warnOfGaps } from '../denial-preview.ts';
 import { describeRecordings } from './recording.ts';
 import { writeRules } from '../rules/stricter-rules.ts';
@@ -178,6 +178,7 @@ export function planWorkloads(
     ...describeRecordings([...new Set(switched)]),
     ...warnOfGaps(switched),
     ...warnOfDenials(denials),
+    ...warnOfUnlistable(denials),
   ];
   const steps = [...toBatches(connection, planned, rollout), report];
   return { planned, leftOut, summary, notes, question: CONTINUE, steps };
