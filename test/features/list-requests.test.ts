@@ -121,3 +121,17 @@ it("promote lists a namespace's policies once, although it writes several propos
   expect(whole).toEqual([{ resource: 'workloadpolicies', limits: ['in shop'] }]);
   expect(cluster.policy('deploy-cache')).toHaveProperty('spec.defaultRules');
 });
+
+it('violations lists only pods to find out whether a file of an existing pod is on a volume', async () => {
+  const cluster = await startCluster({ learning: true });
+  const web = await cluster.deploy('web');
+  await cluster.untilQuiet();
+  await cluster.run('promote deploy-web');
+  await cluster.run('bind deploy/web deploy-web --yes --wait');
+  web.exec('/tmp/miner');
+  await cluster.untilQuiet();
+  expect(cluster.policy('deploy-web')).toHaveProperty('status.violations.0.executablePath', '/tmp/miner');
+  const lists = await recordLists(cluster, 'violations');
+  expect(findRepeated(lists)).toEqual([]);
+  expect(lists.map(({ resource }) => resource)).not.toContain('cronjobs');
+});
