@@ -76,8 +76,10 @@ export function forecast(namespace: Namespace, change: Change): Denial[] {
   // The stored policies are indexed once for each namespace. What a set remembers depends on the time, and is not kept.
   const before = new PolicySet([], storedPoliciesOf(namespace));
   const outlook = { namespace, change, before, after: new PolicySet(after, before), nowMs: clusterNowMs() };
+  const mayApply =
+    change.rollout !== undefined || after.some(isImplicit) ? () => true : createLabelTest(after);
   return workloads.flatMap((workload) => {
-    if (workload.isExempt) return [];
+    if (workload.isExempt || !mayApply(workload)) return [];
     const bound = listLabels(workload).flatMap((labels) => before.named(labels) ?? []);
     const known = [
       ...listKnownExecs(workload),
@@ -85,6 +87,15 @@ export function forecast(namespace: Namespace, change: Change): Denial[] {
     ];
     return withoutRepeats(known.flatMap((each) => findDenials(outlook, workload, each)));
   });
+}
+
+/** Returns a test whether the pods of a workload may name one of these policies in their label. */
+function createLabelTest(policies: readonly WorkloadPolicy[]): (workload: Workload) => boolean {
+  const names = new Set(policies.map(({ metadata }) => metadata.name));
+  return (workload) => {
+    const labels = listLabels(workload);
+    return labels.length === 0 || labels.some((each) => names.has(each.get(POLICY_LABEL) ?? ''));
+  };
 }
 
 /** Returns the forecast for a switch of one of the namespace's policies to protect mode. */
