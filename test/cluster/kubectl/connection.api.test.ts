@@ -59,6 +59,8 @@ describe('with the custom resources', () => {
   beforeAll(async () => {
     await installCustomResources(plane.admin.client);
     cluster = await createClusterContents(plane.admin.client, NAMESPACE);
+    // Without an agent, `policy list` warns that the statuses are out of date.
+    await (await createClusterContents(plane.admin.client, 'security')).agent('agent', 'node-1');
     await cluster.policy(
       'web',
       { app: ['/usr/bin/ls'] },
