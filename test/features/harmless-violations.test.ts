@@ -99,3 +99,31 @@ it('takes only IDs, and finds their policy', async () => {
   expect(await cluster.run(`${ack} --id 9`, { exitCode: 1 })).toContain('has a violation with the ID 9');
   expect(await cluster.run(`${ack} --id 1 --wait`)).toContain('acknowledged violation 1 as harmless');
 });
+
+it('names every violation that keeps a workload suspected', async () => {
+  const { cluster, web } = await startSuspected();
+  web.exec(...shell('hostname (1)'));
+  await cluster.untilQuiet();
+  const listing = await cluster.run('violations');
+  expect(listing).toContain('may be an attack: ID 3, 1.');
+  expect(listing).toContain('--harmless --id');
+  const remaining = /stays suspected because of 1 further violation .*\(ID 1\)/;
+  expect(await cluster.run(ALLOW)).toMatch(remaining);
+  expect(await declareHarmless(cluster)).toMatch(remaining);
+  expect(await declareHarmless(cluster)).not.toContain('stays suspected');
+  await cluster.run(ALLOW);
+  expect([web.exec(...USUAL), web.exec(...ODD)]).toEqual(['allowed', 'reported']);
+});
+
+it('says in explain when an injection began, apart from the older commands of the same shell', async () => {
+  const { cluster, web } = await startSuspected(USUAL);
+  const explain = 'explain deploy/web /usr/bin/dash';
+  expect(await cluster.run(explain, { exitCode: 3 })).not.toContain('Suspected:');
+  await pass(cluster, '5h');
+  web.exec(...shell('hostname; id'));
+  await cluster.untilQuiet();
+  const printed = await cluster.run(explain, { exitCode: 3 });
+  const [, latest = ''] = /Last seen: +(\S+)/.exec(printed) ?? expect.fail(printed);
+  expect(printed).toContain(`Suspected:   an injection, first seen at ${latest}, in web-`);
+  expect(printed).not.toContain(`First seen:  ${latest}`);
+});

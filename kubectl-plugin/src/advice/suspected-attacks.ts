@@ -128,6 +128,18 @@ export function findSuspectedAttacks(evidence: Evidence): AdvisedExec[] {
   return listAttackCandidates(evidence).filter((exec) => isSuspectedAttack(exec, evidence));
 }
 
+/**
+ * Returns the IDs of the policy's violations that would keep the workloads of `settled` suspected, even if all of
+ * `settled` were harmless.
+ */
+export function listRemainingSuspects(settled: readonly ViolationRecord[], evidence: Evidence): number[] {
+  const workloads = new Set(settled.map(workloadKey));
+  return recordsOf(evidence.policy)
+    .filter((record) => workloads.has(workloadKey(record)) && isSuspectedAttack(record, evidence))
+    .filter((record) => !settled.some((each) => isRecordOf(record, each)))
+    .map(({ id }) => id);
+}
+
 /** Returns the known execs for which {@link isSuspectedAttack} can be true. They are usually few. */
 export function listAttackCandidates({ policies, workloads }: Evidence): readonly AdvisedExec[] {
   const candidates = findCandidates(policies);

@@ -175,7 +175,11 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   } else {
     const isWide = format.kind === 'table' && format.wide;
     printLine(terminal, paintVerdict(verdict, terminal.colors));
-    const evidence = response.evidence === undefined ? [] : ['', ...formatEvidence(response.evidence)];
+    const injections = explanation.storedSteps.flatMap((step) =>
+      step.suspicion?.kind === 'injection' ? step.exec : [],
+    );
+    const evidence =
+      response.evidence === undefined ? [] : ['', ...formatEvidence(response.evidence, injections)];
     const steps = isWide ? ['', ...verdict.steps.map(({ question, answer }) => `${question} ${answer}`)] : [];
     for (const line of [...undenied, ...evidence, ...steps]) printLine(terminal, escapeLine(line));
     if (!isWide) note('To see each step of the decision, add -o wide.');

@@ -7,12 +7,21 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { listRemainingSuspects } from '../../advice/suspected-attacks.ts';
 import { plugin } from '../../base/command.ts';
 import { prose } from '../../base/prose.ts';
 import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
-import { getObject, type ObjectRef, objectAt, POLICIES, policyStatusOf } from '../../cluster/objects.ts';
+import {
+  getObject,
+  type ObjectRef,
+  objectAt,
+  POLICIES,
+  policyOrOutlineOf,
+  policyStatusOf,
+} from '../../cluster/objects.ts';
 import { describePolicy } from '../../cluster/policy-lookup.ts';
+import { describeRemainingSuspects } from '../../views/exceptions/left-commands.ts';
 import { describeAcknowledgementEffect } from '../../views/violations/acknowledgement-effect.ts';
 import { type Plan, saying, type PlanStep } from '../plan.ts';
 import { createControllerTimeout } from '../waits.ts';
@@ -27,7 +36,7 @@ export interface Acknowledgement {
 }
 
 const HARMLESS_EFFECT =
-  'A harmless violation does not count as a suspected attack, and does not keep its workload in monitor mode. Its exec is still not allowed, so protect mode denies that exec. If the exec occurs again, the suspicion returns.';
+  'A harmless violation no longer counts against its workload, neither as a suspected attack nor in the check for readiness. Its exec is still not allowed, so protect mode denies that exec. If the exec occurs again, the suspicion returns.';
 
 /** Returns the violations that can be acknowledged. A violation can be declared harmless after its acknowledgement too. */
 export function listSelectable(
@@ -84,6 +93,11 @@ export function planAcknowledgements(
     describeAcknowledgementEffect(policy, records, now.getTime()),
   );
   if (targets.some(({ isHarmless }) => isHarmless)) notes.push(HARMLESS_EFFECT);
+  for (const target of targets.filter(({ isHarmless }) => isHarmless)) {
+    const policy = policyOrOutlineOf(target.policy);
+    const ids = listRemainingSuspects(target.records, { policy, policies: [policy] });
+    if (ids.length > 0) notes.push(describeRemainingSuspects(ids));
+  }
   return {
     notes,
     steps: [...writes, { would: ['Dry-run completed; no changes were persisted.'] }, ...waits],

@@ -206,14 +206,19 @@ export function adviseOnViolations(
  * injection, so the advice has no ready command: users may paste all printed commands without reading them.
  */
 function adviseOnAdditions(steps: readonly StoredAdvice[]): Message[] {
-  const additions = steps.filter(({ options }) => options[0]?.kind === 'injection');
+  const additions = steps.filter(({ suspicion }) => suspicion?.kind === 'injection');
   const policy = additions[0]?.policy;
   if (policy === undefined) return [];
-  const ids = additions.map(({ exec }) => exec.id).join(', ');
+  const listIds = (some: readonly StoredAdvice[]): string => some.map(({ exec }) => exec.id).join(', ');
+  const allowable = additions.filter(({ options }) => options[0]?.kind === 'injection');
+  const allowing =
+    allowable.length === 0
+      ? ''
+      : ` If the application itself runs the shell command of ID ${listIds(allowable)}, allow it by adding its ID to "policy allow ${policyOperand(policy)} --from-violations --id".`;
   const where = `${namePolicy(policy)} in namespace ${policy.metadata.namespace}`;
   return [
     {
-      text: `Under ${where}, a usual shell command was started with something added to it, which may be an attack: ID ${ids}. If the application itself runs such a shell command, allow it by adding its ID to "policy allow ${policyOperand(policy)} --from-violations --id".`,
+      text: `Under ${where}, a usual shell command was started with something added to it, which may be an attack: ID ${listIds(additions)}. If such a violation was no attack, and its shell command can stay forbidden, end the suspicion by adding its ID to "policy ack ${policyOperand(policy)} --harmless --id".${allowing}`,
     },
   ];
 }

@@ -4,7 +4,7 @@ import { type Prose, prose } from '../../base/prose.ts';
 import { type Command, plugin } from '../../base/command.ts';
 import { type Advice, advise, type AdvisedExec } from '../../advice/adviser.ts';
 import type { BulkException, LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
-import { findDeclarable } from '../../advice/suspected-attacks.ts';
+import { findDeclarable, listRemainingSuspects } from '../../advice/suspected-attacks.ts';
 import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
@@ -13,6 +13,7 @@ import { indentLine, type Line, type Message, toCommandLine } from '../../base/l
 import { posixWord } from '../../base/shell-word.ts';
 import type { Note } from '../../base/terminal.ts';
 import { BULK_REASON } from '../../forecast/bulk-exceptions.ts';
+import { counted } from '../../output/named.ts';
 import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from '../advice/shell-suggestions.ts';
 import { policyOperand, settingsCommand } from '../advice/violation-remedies.ts';
 import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
@@ -91,7 +92,10 @@ export function describeLastingSuspicion({ policy, policies, nowMs }: Advice, at
   if (declarable !== undefined) {
     const { holder, violation } = declarable;
     const command = plugin`policy ack ${policyOperand(holder)} --harmless --id ${String(violation.id)} -n ${policy.metadata.namespace}`;
-    return prose`${why} If it was no attack, end the suspicion with "${command.short()}"`;
+    // The command names only the violation that the user has just read about, because another one may be a real attack.
+    const ids = listRemainingSuspects([violation], { policy: holder, policies });
+    const remaining = ids.length === 0 ? '' : `. ${describeRemainingSuspects(ids)}`;
+    return prose`${why} If it was no attack, end the suspicion with "${command.short()}"${remaining}`;
   }
   const unlisted = `This policy has no violation for the suspected attack, which is known from ${attack.isLearned ? 'learning' : 'another policy'}. ${why}`;
   const [advice] = advise({ policy, policies, nowMs }, [attack]);
@@ -99,6 +103,10 @@ export function describeLastingSuspicion({ policy, policies, nowMs }: Advice, at
   if (option === undefined) return unlisted;
   const command = settingsCommand(policy, attack.containerName, option.settings, advice?.scope);
   return prose`${unlisted} If it was no attack, allow it and so end the suspicion with "${command.short()}"`;
+}
+
+export function describeRemainingSuspects(ids: readonly number[]): string {
+  return `The workload stays suspected because of ${counted(ids.length, 'further violation')} that may be an attack (ID ${ids.join(', ')}). Check each violation before you declare it harmless too.`;
 }
 
 export function describeAttack(exec: AdvisedExec): string {

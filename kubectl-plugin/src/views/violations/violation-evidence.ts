@@ -27,24 +27,26 @@ const FILE_STATES: ReadonlyMap<string, string> = new Map<FileState, string>([
 /**
  * Formats what is known about an exec, such as its pods, caller and times, as labelled lines. The caller must escape
  * unprintable characters before printing.
+ * @param injections the violations of the exec whose shell commands look like injections
  */
-export function formatEvidence({ records, nearby }: ViolationEvidence): Line[] {
+export function formatEvidence(
+  { records, nearby }: ViolationEvidence,
+  injections: readonly ViolationRecord[],
+): Line[] {
   const [latest] = records;
   const distinct = (textOf: (record: ViolationRecord) => readonly string[] | string | undefined): Prose[] => {
     const texts = new Set(records.flatMap((record) => textOf(record) ?? []));
     return texts.size === 0 ? [] : [shortList([...texts], plugin`violations -o wide`)];
   };
-  const first = records
-    .map((each) => each.firstObservedTimestamp)
-    .reduce((one, other) => earlier(one, other));
   const facts = {
     Pods: distinct(({ podName }) => podName),
     Caller: distinct(({ caller }) => caller && describeCaller(caller)),
     File: distinct(describeFile),
     Count: [describeCounts(records)],
-    'First seen': [toSeconds(first)],
+    'First seen': [describeStart(records)],
     'Last seen': [toSeconds(latest.lastObservedTimestamp)],
     Command: describeTexts(records),
+    Suspected: describeInjections(injections),
     'Likely user': distinct(({ matchedUsers }) => matchedUsers),
     'Also tried': nearby.length === 0 ? ['no other violation at that time'] : describeNearby(nearby),
   };
@@ -70,6 +72,19 @@ export function describeNearby(nearby: readonly ViolationRecord[]): string[] {
       return `${toSeconds(firstObservedTimestamp)} ${describeExecutable(record)}${text}${by}: ${describeCounts([record])}`;
     }),
   );
+}
+
+function describeStart(records: readonly ViolationRecord[]): string {
+  return toSeconds(
+    records.map((each) => each.firstObservedTimestamp).reduce((one, other) => earlier(one, other)),
+  );
+}
+
+/** Says when and where a suspected injection began. The usual commands of the same shell can be much older. */
+function describeInjections(injections: readonly ViolationRecord[]): Prose[] {
+  if (injections.length === 0) return [];
+  const pods = shortList([...new Set(injections.map(({ podName }) => podName))], plugin`violations -o wide`);
+  return [prose`an injection, first seen at ${describeStart(injections)}, in ${pods}`];
 }
 
 function describeFile(record: ViolationRecord): string | undefined {
