@@ -1,5 +1,4 @@
 // An exception names a container, but the shell commands of a workload must outlast a new name of that container.
-import { MAX_EXCEPTIONS } from '@runtime-enforcer/api/resources/policy-exception';
 import { expect, it } from 'vitest';
 import type { MemoryCluster } from '../harness/memory-cluster/cluster.ts';
 import { MESH_LABEL, MESH_SIDECAR } from '../harness/memory-cluster/workload-objects.ts';
@@ -30,13 +29,15 @@ async function runMove(cluster: MemoryCluster, printed: string): Promise<void> {
 }
 
 it.each([ALLOW, SET, 'policy allow only-images --from-violations --wait'])(
-  'keeps the shell commands of "%s" through a rename, but gives a sidecar none',
+  'keeps the shell commands of "%s" through a rename, in one exception',
   async (line) => {
-    const { web } = await startAllowed(line);
+    const { cluster, web } = await startAllowed(line);
+    expect(exceptionsIn(cluster)).toHaveLength(1);
     await web.changeTemplate({ spec: { containers: [RENAMED] } });
     expect(web.exec(...shell('date', { container: RENAMED.name }))).toBe('allowed');
     expect(web.exec(...shell('id', { container: RENAMED.name }))).toBe('denied');
-    expect(web.exec(...shell('date', { container: MESH_SIDECAR.name }))).toBe('denied');
+    expect(web.exec(...shell('date', { container: MESH_SIDECAR.name }))).toBe('allowed');
+    expect(web.exec(...shell('id', { container: MESH_SIDECAR.name }))).toBe('denied');
   },
 );
 
@@ -51,16 +52,18 @@ it('gives a second container with the same image nothing', async () => {
   expect(web.exec(...shell('date', { container: 'worker' }))).toBe('denied');
 });
 
-it.each([SET.replace('+=', '-='), `${SET} --for 0`, `${SET} --for 1h`])(
-  'leaves nothing allowed after "%s"',
-  async (line) => {
-    const { cluster, web } = await startAllowed(ALLOW);
-    await cluster.run(line);
-    await cluster.advance('61m');
-    expect(web.exec(...shell('date'))).toBe('denied');
-    expect(exceptionsIn(cluster)).toEqual([]);
-  },
-);
+it.each([
+  SET.replace('+=', '-='),
+  'policy set only-images app allowedShellCommands-=date --wait',
+  `${SET} --for 0`,
+  `${SET} --for 1h`,
+])('leaves nothing allowed after "%s"', async (line) => {
+  const { cluster, web } = await startAllowed(ALLOW);
+  await cluster.run(line);
+  await cluster.advance('61m');
+  expect(web.exec(...shell('date'))).toBe('denied');
+  expect(exceptionsIn(cluster)).toEqual([]);
+});
 
 it.each(['', ' -- sh -c date'])(
   'names an exception that no longer matches in "explain%s", and moves it',
@@ -84,20 +87,41 @@ it('does not take the exception of another container for a renamed one', async (
   expect(await cluster.run(line, { exitCode: 3 })).not.toContain('was renamed');
 });
 
-it('leaves the room of a nearly full policy to the exceptions that name a container', async () => {
-  const cluster = await startRecording();
-  const exceptions = Array.from({ length: MAX_EXCEPTIONS - 1 }, (_, index) => ({
-    namespace: `team-${index}`,
-    mode: 'monitor',
-  }));
-  const { apiVersion = '', kind = '', spec } = cluster.clusterPolicy('only-images') ?? expect.fail();
-  await cluster.apply({
-    apiVersion,
-    kind,
-    metadata: { name: 'only-images' },
-    spec: { ...(spec as object), exceptions },
-  });
-  const web = await cluster.deploy('web');
-  await cluster.run(SET);
+it('names the container for every rule other than a shell command', async () => {
+  const { cluster, web } = await startAllowed(SET.replace('+=date', '+=date allowedDrift+=/tmp/tool'));
+  expect(exceptionsIn(cluster).map(({ container, executables }) => [container, executables])).toMatchObject([
+    [undefined, { allowedShellCommands: ['date'] }],
+    [APP.name, { allowedDrift: ['/tmp/tool'] }],
+  ]);
+  expect(exceptionsIn(cluster)[0]?.executables).not.toHaveProperty('allowedDrift');
   expect(web.exec(...shell('date'))).toBe('allowed');
+});
+
+it('repeats and renews a stored exception that names the only container', async () => {
+  const { cluster, web } = await startAllowed(SET, [APP, HELPER]);
+  await web.changeTemplate({ spec: { containers: [APP] } });
+  expect(await cluster.run(SET)).toContain('No changes required');
+  await cluster.run(`${SET} --for 1h`);
+  await cluster.advance('61m');
+  expect(web.exec(...shell('date'))).toBe('denied');
+});
+
+it('takes nothing from the other containers when a shell command is removed from one of two', async () => {
+  const { cluster, web } = await startAllowed(SET);
+  await web.changeTemplate({ spec: { containers: [APP, HELPER] } });
+  const printed = await cluster.run(
+    SET.replace('app allowedShellCommands+', 'helper allowedShellCommands-'),
+    { exitCode: 1 },
+  );
+  expect(printed).toContain('the exception for every container of Deployment web');
+  expect(web.exec(...shell('date'))).toBe('allowed');
+});
+
+it('does not restrict a sidecar that may start any shell', async () => {
+  const { cluster, web } = await startAllowed(
+    SET.replace('app allowedShellCommands+=date', `${MESH_SIDECAR.name} shells=Allow`),
+  );
+  await cluster.run(SET);
+  expect(web.exec(...shell('id', { container: MESH_SIDECAR.name }))).toBe('allowed');
+  expect(web.exec(...shell('id'))).toBe('denied');
 });

@@ -53,11 +53,8 @@ it('shows the rare entries first, asks, and grants each workload only its own', 
   shell(web, 'date');
   await cluster.untilQuiet();
   await cluster.run(GRANT, { answer: 'y' });
-  const exception = { container: 'app', reason: 'shell commands that monitor mode recorded' };
-  const ofImage = { reason: 'applies if the container is renamed' };
-  expect(specOf(cluster)).toMatchObject({
-    exceptions: [ofImage, ofImage, ofImage, exception, exception, exception],
-  });
+  const exception = { reason: 'shell commands that monitor mode recorded' };
+  expect(specOf(cluster)).toMatchObject({ exceptions: [exception, exception, exception] });
   await cluster.run('protect cluster --mode protect --yes');
   expect([api, blog, web].map((each) => shell(each, 'ping -c1 c'))).toEqual(['allowed', 'allowed', 'denied']);
   expect([api, web].map((each) => shell(each, 'uptime'))).toEqual(['denied', 'allowed']);
@@ -161,7 +158,7 @@ it('grants the plain entries of a workload, and none whose value can be a comman
     'a rule for the shell command would allow too much',
   );
   expect(texts.map((text) => shell(web, text))).toEqual(['allowed', 'reported', 'reported']);
-  expect(specOf(cluster)).toMatchObject({ exceptions: [{ image: 'shop/web' }, { reason: 'SEC-7' }] });
+  expect(specOf(cluster)).toMatchObject({ exceptions: [{ reason: 'SEC-7' }] });
 });
 
 it('writes the shell commands of a trial into the trial', async () => {

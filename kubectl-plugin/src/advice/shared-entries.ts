@@ -38,12 +38,14 @@ export function findSharedEntries(
     ({ namespace: _any, ...scope }) => scopeKey(scope),
   );
   const isGranted = ({ scope, container, settings }: Need): boolean =>
-    (granted.get(scopeKey({ ...scope, container })) ?? []).some(
-      ({ executables }) =>
-        settings.allowedShellCommands?.every((entry) =>
-          executables?.allowedShellCommands?.includes(entry),
-        ) === true,
-    );
+    [{ ...scope, container }, { ...scope }]
+      .flatMap((each) => granted.get(scopeKey(each)) ?? [])
+      .some(
+        ({ executables }) =>
+          settings.allowedShellCommands?.every((entry) =>
+            executables?.allowedShellCommands?.includes(entry),
+          ) === true,
+      );
   const keyOf = ({ image, container }: Need): string => `${container} ${image}`;
   const byEntry = Map.groupBy(steps.flatMap(toNeed), (need) => keyOf(need) + JSON.stringify(need.settings));
   const shared = new Map<string, SharedEntries>();

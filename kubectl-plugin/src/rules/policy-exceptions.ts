@@ -29,7 +29,6 @@ import {
   UNREADABLE_REMEDY,
   withSpec,
 } from '../cluster/objects.ts';
-import { hasRoomToSpare, isRenameException, withdrawFromRenameExceptions } from './rename-exceptions.ts';
 import type { RuleChange } from './rule-edits.ts';
 import { groupsOf } from '../base/groups.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
@@ -65,20 +64,9 @@ export function toExceptions(changes: readonly RuleChange[], common: PolicyExcep
 
 export type ExceptionEdit = (exceptions: readonly PolicyException[]) => readonly PolicyException[];
 
-/**
- * Returns a function that adds the exceptions `added` to a policy's list of exceptions. Rename exceptions are left out if
- * the list is getting full.
- */
+/** Returns a function that adds the exceptions `added` to a policy's list of exceptions. */
 export function adding(added: readonly PolicyException[], nowMs = clusterNowMs()): ExceptionEdit {
-  const { renames = [], others = [] } = Object.groupBy(added, (each) =>
-    isRenameException(each) ? 'renames' : 'others',
-  );
-  return (exceptions) => {
-    const add = (some: readonly PolicyException[]) =>
-      some.reduce((all, each) => addException(all, each, nowMs), exceptions);
-    const result = add([...renames, ...others]);
-    return renames.length === 0 || hasRoomToSpare(result) ? result : add(others);
-  };
+  return (exceptions) => added.reduce((all, each) => addException(all, each, nowMs), exceptions);
 }
 
 /** Returns the exceptions of a WorkloadPolicy, each with its `namespace` set to that of the policy. */
@@ -169,10 +157,7 @@ function isSameList(one: readonly PolicyException[], other: readonly PolicyExcep
 export function toExceptionChange(edit: ExceptionEdit, part: 'enforced' | 'trial' = 'enforced'): Change {
   return (object) => {
     const isOfCluster = object.metadata.namespace === undefined;
-    const complete: ExceptionEdit = (before) => withdrawFromRenameExceptions(before, edit(before));
-    const edited = isOfCluster
-      ? editClusterExceptions(object, part, complete)
-      : editExceptions(object, complete);
+    const edited = isOfCluster ? editClusterExceptions(object, part, edit) : editExceptions(object, edit);
     return edited === object ? undefined : edited;
   };
 }

@@ -180,8 +180,7 @@ describe('a namespace for each pull request', () => {
     expect(stdout).toContain('policy protect cwp/only-images -n pr-2');
     await follow(cluster, output, 'policy protect');
     expect(exceptionsIn(cluster)).toMatchObject([
-      { namespace: 'pr-1', image: 'example.org/shop' },
-      { namespace: 'pr-1', container: 'app' },
+      { namespace: 'pr-1' },
       { executables: { denied: ['/usr/bin/apt'] } },
     ]);
     expect(isProtected(await cluster.deploy('web', { namespace: 'pr-2', containers }))).toBe(true);

@@ -29,9 +29,8 @@ it.each([1, 5])(
     const onePlainEntry = {
       executables: { allowedShellCommands: [expect.stringContaining('restic backup')] },
     };
-    // Each workload has an exception for its container, and one for its image.
     expect(cluster.clusterPolicy('only-images')).toMatchObject({
-      spec: { exceptions: services.flatMap(() => [onePlainEntry, onePlainEntry]) },
+      spec: { exceptions: services.map(() => onePlainEntry) },
     });
     const verdicts = services.map((service, index) =>
       service.exec('/usr/bin/dash', backup(index, 'rotated')),

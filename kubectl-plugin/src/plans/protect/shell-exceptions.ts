@@ -18,7 +18,8 @@ import { indentLine, type Message } from '../../base/line.ts';
 import { confirm, type Note } from '../../base/terminal.ts';
 import { counted } from '../../output/named.ts';
 import { workloadKeyOf } from '../../model/workload-rows.ts';
-import { toRenameExceptions } from '../../rules/rename-exceptions.ts';
+import { detachShellCommands } from '../../rules/only-container.ts';
+import { namespacedExceptions } from '../../rules/policy-exceptions.ts';
 import type { Plan } from '../plan.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
@@ -78,8 +79,9 @@ export function suggestShellExceptions(
     const isNew = (offer: PlacedOffer) =>
       !current.some((each) => describeCovered(each) === describeCovered(offer));
     offers.push(...current);
+    const stored = namespacedExceptions(target.policy);
     for (const { exception } of current)
-      if (exception !== undefined) exceptions.push(exception, ...toRenameExceptions(exception, namespace));
+      if (exception !== undefined) exceptions.push(...detachShellCommands(exception, stored, namespace));
     // Shells that are known only from an already promoted policy are listed, but never get an exception automatically.
     // What that policy recorded may be much older than the workload's present image.
     for (const offer of toOffers(target, findLearned(namespace, promoted)).filter(isNew))

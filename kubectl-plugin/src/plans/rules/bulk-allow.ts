@@ -38,11 +38,12 @@ import {
   POLICIES,
 } from '../../cluster/objects.ts';
 import { isClusterPolicyOperand, policyName } from '../../cluster/resource-names.ts';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { hasBulkAllow } from '../../evidence/narrow-scope.ts';
 import type { Namespace } from '../../model/namespace.ts';
 import { counted, shortList } from '../../output/named.ts';
-import { adding, toExceptionChange } from '../../rules/policy-exceptions.ts';
-import { toRenameExceptions } from '../../rules/rename-exceptions.ts';
+import { detachShellCommands } from '../../rules/only-container.ts';
+import { adding, namespacedExceptions, toExceptionChange } from '../../rules/policy-exceptions.ts';
 import { BULK_REASON, listBulkExceptions } from '../../forecast/bulk-exceptions.ts';
 import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
@@ -54,7 +55,7 @@ import { mayBeAttack, nameWorkload } from '../../views/advice/violation-summary.
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { toIdCommand } from './policy-entries.ts';
 import { awaitClusterPolicy, awaitPolicy } from '../waits.ts';
-import { type Namespaces, PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
+import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
 import { adviseNow } from '../../advice/present-advice.ts';
 
 const UNLISTED_COST =
@@ -78,6 +79,12 @@ interface Holder {
   readonly source: ClusterWorkloadPolicy | undefined;
   /** The policies that store its violations: the copies of a cluster policy, or else the policy itself. */
   readonly reporters: readonly WorkloadPolicy[];
+}
+
+/** An exception to write, and the part of the policy that gets it. */
+interface Addition {
+  readonly part: 'enforced' | 'trial';
+  readonly exception: PolicyException;
 }
 
 /**
@@ -126,7 +133,10 @@ export async function planBulkAllow(
   ];
   if (forbidden.length > 0)
     notes.push({ warning: `you may not list ${forbidden.join(', ')}, so ${UNLISTED_COST}` });
-  const change = toChange(grants, reason, listing);
+  const additions = grants.flatMap((grant) =>
+    toAdditions(grant, reason, listing.of(grant.policy.metadata.namespace)),
+  );
+  const change = toChange(additions);
   const changed = change(stored);
   if (changed === undefined)
     return { notes, steps: [saying(`No shell command was added to ${target.title}.`)], closingNotes };
@@ -138,7 +148,7 @@ export async function planBulkAllow(
   if (source !== undefined) notes.push(...adviseOnAllNamespaces(served, source));
   notes.push(...toWarnings(describeApplyLimit(changed)));
   const entryCount = grants.reduce((sum, { entries }) => sum + entries.length, 0);
-  const what = `${counted(entryCount, 'shell command')} in ${target.title}, by ${counted(grants.length, 'exception')}`;
+  const what = `${counted(entryCount, 'shell command')} in ${target.title}, by ${counted(additions.length, 'exception')}`;
   const write = async () =>
     await target.update((current) => (isDeepStrictEqual(current, stored) ? changed : change(current)));
   return {
@@ -195,18 +205,24 @@ async function readHolderIn(connection: Connection, operand: string, namespace: 
   );
 }
 
+function toAdditions(grant: BulkException, reason: string, namespace: Namespace): Addition[] {
+  const part = isTrial(grant.policy) ? 'trial' : 'enforced';
+  const requested = { ...toException(grant), reason };
+  const exceptions = detachShellCommands(requested, namespacedExceptions(grant.policy), namespace);
+  return exceptions.map((exception) => ({ part, exception }));
+}
+
 /**
  * Returns the edit that adds the exceptions to the policy. It always adds the same exceptions, so a retry after
  * a conflict allows nothing that the user has not seen.
  */
-function toChange(grants: readonly BulkException[], reason: string, { of }: Namespaces): Change {
-  const byPart = Map.groupBy(grants, (grant) => (isTrial(grant.policy) ? 'trial' : 'enforced'));
+function toChange(additions: readonly Addition[]): Change {
+  const byPart = Map.groupBy(additions, ({ part }) => part);
   return (object) => {
     let edited = object;
     for (const [part, own] of byPart) {
-      const added = own.map((grant) => ({ ...toException(grant), reason }));
-      const renames = added.flatMap((each) => toRenameExceptions(each, of(each.namespace ?? '')));
-      edited = toExceptionChange(adding([...added, ...renames]), part)(edited) ?? edited;
+      const added = own.map(({ exception }) => exception);
+      edited = toExceptionChange(adding(added), part)(edited) ?? edited;
     }
     return edited === object ? undefined : edited;
   };

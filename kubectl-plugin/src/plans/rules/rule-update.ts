@@ -59,7 +59,7 @@ import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
-import { shellCommandsIn, toRenameExceptions } from '../../rules/rename-exceptions.ts';
+import { detachShellCommands, listDetachedRemovals, shellCommandsIn } from '../../rules/only-container.ts';
 import { followsDefault } from '../../rules/needs.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
@@ -162,8 +162,8 @@ export async function planRuleUpdate(
   const request = await update.request({ connection, policy, object: stored, isEverywhere });
   if (update.addsContainer !== true) refuseUnknownContainer(policy, request.changes);
   const requested = toRuleEdit(source, stored, update, request);
-  const renames = await listRenameExceptions(connection, requested.granted);
-  const effect = findEffect(source, stored, requested, { renames, isEverywhere });
+  const fitted = isEverywhere ? requested : await fitToOnlyContainers(connection, source, requested);
+  const effect = findEffect(source, stored, update, fitted);
   const { edit, change, edited, reach } = effect;
   const { warnings, withdrawn } = reviewEffect(
     source,
@@ -224,24 +224,35 @@ function refuseUnknownContainer(policy: WorkloadPolicy, changes: readonly RuleCh
   if (unknown !== undefined) throw refusalError('unknownContainer', policy.metadata.name, unknown.container);
 }
 
-/** Returns the further exceptions that keep the new shell commands allowed if their container is renamed. */
-async function listRenameExceptions(
+/** Redirects changes of shell commands to the exception that names no container, for workloads with one container. */
+async function fitToOnlyContainers(
   { reader }: Connection,
-  granted: readonly PolicyException[],
-): Promise<PolicyException[]> {
-  const name = granted.find((each) => each.workload && !hasNoSettings(shellCommandsIn(each)))?.namespace;
-  if (name === undefined) return [];
-  const namespace = await readNamespace(reader, name, PODS_AND_OBJECTS);
-  return granted.flatMap((each) => toRenameExceptions(each, namespace));
+  source: RuleSource,
+  edit: RuleEdit,
+): Promise<RuleEdit> {
+  const requests = [...edit.granted, ...edit.withdrawals.map(({ wanted }) => wanted)];
+  if (requests.every((each) => hasNoSettings(shellCommandsIn(each)))) return edit;
+  const namespace = await readNamespace(reader, source.policy.metadata.namespace, PODS_AND_OBJECTS);
+  const { exceptions } = toChangedPolicy(source, source.object, 'namespace');
+  const further = edit.withdrawals
+    // `--for 0` without a workload ends only the exception without a workload.
+    .filter(({ wanted, reach }) => reach === 'within' || wanted.workload !== undefined)
+    .flatMap(({ wanted }) => listDetachedRemovals(wanted, exceptions, namespace))
+    .map((wanted): Withdrawal => ({ wanted, reach: 'same' }));
+  return {
+    ...edit,
+    granted: edit.granted.flatMap((each) => detachShellCommands(each, exceptions, namespace)),
+    withdrawals: [...edit.withdrawals, ...further],
+  };
 }
 
 function findEffect(
   source: RuleSource,
   stored: KubeObject,
+  { isEverywhere = false }: RuleUpdate,
   edit: RuleEdit,
-  { renames, isEverywhere }: { readonly renames: readonly PolicyException[]; readonly isEverywhere: boolean },
 ): RuleEffect {
-  const change = toChange(source, { ...edit, granted: [...edit.granted, ...renames] });
+  const change = toChange(source, edit);
   return {
     edit,
     change,

@@ -23,7 +23,6 @@ import {
   namespacedExceptions,
   toExceptionChange,
 } from '../../rules/policy-exceptions.ts';
-import { withdrawFromRenameExceptions } from '../../rules/rename-exceptions.ts';
 import { listCopyChanges, warnOfChanges } from '../denial-preview.ts';
 import { describeWithdrawal } from '../../views/exceptions/withdrawal-effect.ts';
 import { type Plan, reporting } from '../plan.ts';
@@ -128,11 +127,6 @@ export async function planExceptionRemoval(
       ? listCopyChanges(copies ?? [], clusterPolicyOf(edited))
       : [[policyOf(object), policyOf(edited).spec] as const];
   const notes = [effect, ...(await warnOfChanges(reader, changes))];
-  const others = exceptions.filter((each) => each !== exception);
-  if (withdrawFromRenameExceptions(exceptions, others) !== others)
-    notes.push(
-      "The shell commands are also removed from the exception for the workload's image, so they are not allowed under another container name either.",
-    );
   // `policy protect --workload` removes such an exception too, and refuses to if a container could then not start.
   let harm: PluginError | undefined;
   if (exception.mode === 'monitor' && exception.until === undefined)

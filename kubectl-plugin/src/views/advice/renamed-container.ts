@@ -10,7 +10,7 @@ import type { Message } from '../../base/line.ts';
 import { containerNames } from '../../cluster/workloads.ts';
 import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { Workload } from '../../model/workload.ts';
-import { shellCommandsIn } from '../../rules/rename-exceptions.ts';
+import { shellCommandsIn } from '../../rules/only-container.ts';
 import { remedyCommand, settingsCommand } from './violation-remedies.ts';
 
 /**
