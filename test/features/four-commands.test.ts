@@ -204,6 +204,21 @@ describe('a namespace whose policy has the name of the cluster policy', () => {
     expect(findCommands(explained, 'policy set')).toEqual([]);
   });
 
+  it('the next steps lead through the procedure, although the cluster policy already protects', async () => {
+    const cluster = await startCluster({ learning: true });
+    await cluster.run('protect cluster --mode protect --yes');
+    const web = await cluster.deploy('web');
+    await cluster.advance('1m');
+    await cluster.run('protect namespace shop --restrict --record');
+    expect(await print(cluster, 'workloads')).toContain('kubectl rollout restart deployment/web');
+    await web.rollOut();
+    await pass(cluster, '8d');
+    const gradual = 'protect namespace shop --mode protect --ready-after 7d';
+    expect(await print(cluster, 'workloads')).toContain(gradual);
+    await cluster.run(gradual);
+    expect(await print(cluster, 'workloads')).toMatch(/protect deployment\/web|proposal review/);
+  });
+
   it('ns/NAME is refused if no policy of that name denies shells', async () => {
     const cluster = await startWith('protect namespace shop');
     expect(await print(cluster, `${ALLOW_IN_SHOP} --yes`)).toContain(

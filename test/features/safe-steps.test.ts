@@ -169,7 +169,6 @@ describe('a workload with a pod on an unreachable node', () => {
 });
 
 describe('a policy for a whole namespace', () => {
-  const SWITCH = 'policy protect only-images -n shop';
   const GRADUAL = 'protect namespace shop --mode protect --ready-after 7d';
 
   async function startNamespace() {
@@ -180,9 +179,12 @@ describe('a policy for a whole namespace', () => {
     return { cluster, quiet, web };
   }
 
-  it('is switched by the step if all workloads are ready', async () => {
+  it('is switched by the step of a ready workload only after seven days', async () => {
     const { cluster, quiet } = await startNamespace();
-    expect(await takeStep(cluster, 'quiet')).toBe(SWITCH);
+    expect(await takeStep(cluster, 'quiet')).toBe(`${GRADUAL} --dry-run`);
+    expect(cluster.policy('only-images')).toHaveProperty('spec.mode', 'monitor');
+    await pass(cluster, '7d');
+    expect(await takeStep(cluster, 'quiet')).toBe(GRADUAL);
     expect(quiet.exec(...MINER)).toBe('denied');
   });
 
@@ -212,9 +214,6 @@ describe('a policy for a whole namespace', () => {
       await cluster.advance('10s');
       expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
       expect(await takeStep(cluster, 'quiet')).toBe(`${GRADUAL} --dry-run`);
-      expect((await findRow(cluster, 'quiet')).note).toBe(
-        'Deployment shop/web is not ready for the protect mode of policy only-images',
-      );
 
       await pass(cluster, '7d');
       expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
@@ -229,7 +228,8 @@ describe('a policy for a whole namespace', () => {
     expect(await takeStep(cluster, 'web')).toBe('protect namespace shop');
     expect((await findRow(cluster, 'web')).nextStep).toBe(RESTART);
     await web.rollOut();
-    expect(await takeStep(cluster, 'web')).toBe(SWITCH);
+    await pass(cluster, '7d');
+    expect(await takeStep(cluster, 'web')).toBe(GRADUAL);
     expect(web.exec(...MINER)).toBe('denied');
   });
 
@@ -294,10 +294,8 @@ describe('a policy for a whole namespace', () => {
   it('keeps monitoring a workload with violations, and protects its neighbour after seven days', async () => {
     const { cluster, quiet, web } = await startNamespace();
     web.exec(...TOOL);
-    expect((await findRow(cluster, 'quiet')).note).toBe(
-      'in protect mode, policy only-images would deny /data/tool',
-    );
-    expect(await takeStep(cluster, 'quiet')).toBe(`${SWITCH} --dry-run`);
+    expect((await findRow(cluster, 'quiet')).note).toBe('');
+    expect(await takeStep(cluster, 'quiet')).toBe(`${GRADUAL} --dry-run`);
     await pass(cluster, '7d');
     expect(await takeStep(cluster, 'quiet')).toBe(GRADUAL);
     expect([quiet.exec(...TOOL), web.exec(...TOOL)]).toEqual(['denied', 'reported']);
@@ -317,6 +315,9 @@ it("previews the switch of a namespace's default policy until the violation of a
   job.exec(...TOOL);
   await job.pod.finish();
   expect(await takeStep(cluster, 'quiet')).toBe('policy protect base -n shop --dry-run');
+  expect((await findRow(cluster, 'quiet')).note).toBe(
+    'in protect mode, policy base would deny /data/tool in Job shop/import',
+  );
   await cluster.run('policy ack base --all --reason removed');
   expect(await takeStep(cluster, 'quiet')).toBe('policy protect base -n shop');
 });

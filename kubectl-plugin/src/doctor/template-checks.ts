@@ -157,7 +157,7 @@ export async function fetchNewPodDenials(
   for (const namespace of new Set(incomplete.map(({ metadata }) => metadata.namespace))) {
     const facts = await readNamespace(client, namespace, EVERYTHING);
     const workloads = describeWorkloads(facts);
-    const risks = new StepRisks(facts, workloads, []);
+    const risks = new StepRisks(facts, workloads);
     for (const workload of workloads.filter(({ intended }) => intended?.spec.binding.autoBind === true)) {
       const { row } = workload;
       const denial = risks.findInRestart(workload);

@@ -121,7 +121,7 @@ export async function listCandidates(
   const terminating = new Set(objects.map((each) => each?.metadata.deletionTimestamp && each.metadata.name));
   return namespaces.flatMap((facts) => {
     const workloads = describeWorkloads(facts);
-    const stepRisks = new StepRisks(facts, workloads, []);
+    const stepRisks = new StepRisks(facts, workloads);
     return workloads.map((workload) => {
       const { row, own, object, owned } = workload;
       const jobs = object === undefined ? [] : owned;

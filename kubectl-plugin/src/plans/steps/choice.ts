@@ -39,9 +39,10 @@ export function chooseNextStep(workload: WorkloadDetails, facts: ChoiceFacts): S
   if (verdict?.readiness.isWaiting === true)
     return { kind: 'preview', of: { kind: 'readyAfter', policy: verdict.policy } };
   // Suggest promoting the workload's proposal in two cases: no policy checks the workload yet, or a policy already
-  // protects it but has no allow-list for it. If a policy only monitors the workload, switching that policy to protect
-  // mode comes first.
-  const shouldPromote = state === 'learning' || (state === 'protected' && row.allowList === 'learning');
+  // protects it but has no allow-list for it. If a policy monitors the workload, switching that policy to protect mode
+  // comes first, even if another policy already protects the workload.
+  const isOnlyProtected = state === 'protected' && verdict === undefined;
+  const shouldPromote = state === 'learning' || (isOnlyProtected && row.allowList === 'learning');
   if (shouldPromote || own !== undefined || intended !== undefined) {
     // The policy has `autoBind`, so new pods get the policy label automatically, and no command is needed.
     if (own === undefined && missed !== undefined) return undefined;
@@ -49,18 +50,21 @@ export function chooseNextStep(workload: WorkloadDetails, facts: ChoiceFacts): S
     if (step !== undefined) return step;
   }
   if (state === 'withoutPolicy' || state === 'learning') return { kind: 'protectNamespace' };
-  return chooseSwitch(workload, facts.policies);
+  return chooseSwitch(workload, facts);
 }
 
 /**
- * Returns a step that protects one workload under a namespace's policy, for the case that the policy cannot be switched
- * for all workloads at once. `--ready-after` leaves the workloads that are not ready in monitor mode.
+ * Returns the step for a workload that its namespace's policy for all pods monitors. That is `--ready-after` once the
+ * command would protect the workload. Until then, it is a restart if the workload needs one, and otherwise a preview.
  */
-export function chooseGradualStep(policy: WorkloadPolicy, verdict: NamedReadiness): Step | undefined {
+function chooseGradualStep(policy: WorkloadPolicy, listed: NamedReadiness | undefined): Step {
+  const gradual: Step = { kind: 'readyAfter', policy };
+  const preview: Step = { kind: 'preview', of: gradual };
+  const verdict = listed?.underNamespacePolicy ?? listed;
+  if (verdict?.policy !== policy) return preview;
   const { judged, readiness } = verdict;
-  if (readiness.verdict === 'ready' && judged.observedMs >= USUAL_READY_AFTER.ms)
-    return { kind: 'readyAfter', policy };
-  return findNeededRestart(judged, toWaitingFacts(judged, policy, USUAL_READY_AFTER));
+  if (readiness.verdict === 'ready' && judged.observedMs >= USUAL_READY_AFTER.ms) return gradual;
+  return findNeededRestart(judged, toWaitingFacts(judged, policy, USUAL_READY_AFTER)) ?? preview;
 }
 
 /** Returns the step that gives a workload its own policy in `mode`, unless it has one or no command helps. */
@@ -74,7 +78,7 @@ function chooseForOwnPolicy(workload: WorkloadDetails, mode: PolicyMode): Step |
 }
 
 /** Returns the step that switches the workload's first monitoring policy to protect mode, if there is such a policy. */
-function chooseSwitch({ row, policies }: WorkloadDetails, all: readonly WorkloadPolicy[]): Step | undefined {
+function chooseSwitch({ row, policies }: WorkloadDetails, facts: ChoiceFacts): Step | undefined {
   const name = row.policies.find(({ mode }) => mode !== 'protect')?.name;
   const monitoring = policies.find(({ metadata }) => metadata.name === name);
   if (monitoring === undefined) return undefined;
@@ -83,9 +87,12 @@ function chooseSwitch({ row, policies }: WorkloadDetails, all: readonly Workload
   // monitor mode: a container's own mode, an exception or the pod's mode label. Suggest `policy show` to find it.
   if (monitoring.spec.mode === 'protect') return { kind: 'showPolicy', policy };
   const clusterPolicy = managerOf(monitoring);
-  if (clusterPolicy === undefined) return { kind: 'switch', policy, mode: 'protect' };
+  if (clusterPolicy === undefined) {
+    if (monitoring.spec.binding.allPods === true) return chooseGradualStep(monitoring, facts.verdict);
+    return { kind: 'switch', policy, mode: 'protect' };
+  }
   // `--ready-after` is the safer way to switch a cluster policy, but it refuses a policy with a trial.
-  const { clusterWide, clusterTrial } = summarizePolicies(all);
+  const { clusterWide, clusterTrial } = summarizePolicies(facts.policies);
   if (clusterWide === undefined || clusterTrial !== undefined)
     return { kind: 'protectCluster', clusterPolicy };
   return { kind: 'readyAfter', policy: clusterWide };

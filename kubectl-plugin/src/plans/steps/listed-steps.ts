@@ -20,10 +20,10 @@ import { isSelected } from '../protect/workload-steps.ts';
 import { toPrintedMessage } from '../../output/paragraphs.ts';
 import type { WaitingStep } from './waiting-choice.ts';
 import { toWorkloadKey } from '../../model/workload.ts';
-import { chooseGradualStep, chooseNextStep } from './choice.ts';
-import { type Risk, StepRisks, underNamespacePolicy } from './risks.ts';
+import { chooseNextStep } from './choice.ts';
+import { type Risk, StepRisks } from './risks.ts';
 import { listCommands, type Step } from './step.ts';
-import { describeInNewPod, type Suggestion, toEvidenceStep, toSuggestion } from './suggestion.ts';
+import { describeInNewPod, toEvidenceStep, toSuggestion } from './suggestion.ts';
 import type { Namespace } from '../../model/namespace.ts';
 
 /** The names of the steps in the field `readiness.step.kind` of `workloads -o json`. */
@@ -53,7 +53,7 @@ export class StepListing {
     this.#verdicts = verdicts;
     this.#workloads = describeWorkloads(namespace);
     this.#waiting = findWaitingSteps(namespace, verdicts);
-    this.#risks = new StepRisks(namespace, this.#workloads, verdicts);
+    this.#risks = new StepRisks(namespace, this.#workloads);
   }
 
   /** Lists the workloads by name, each with its number of violations and the command to run next. */
@@ -81,7 +81,8 @@ export class StepListing {
         };
         const waiting = verdict && this.#adviseWaiting(verdict);
         if (waiting !== undefined) return { ...withNote(), ...waiting };
-        const { command, note = '' } = (step && this.#suggest(step, workload, verdict)) ?? {};
+        const { command, note = '' } =
+          (step && toSuggestion(step, this.#risks.find(step, workload), row)) ?? {};
         const listed = {
           ...withNote(this.#printer.format(note)),
           nextStep: this.#printer.format(command?.short() ?? ''),
@@ -100,15 +101,6 @@ export class StepListing {
       const { title, readiness } = verdict;
       return { title, readiness, nextStep: '', advice: '', ...this.#adviseWaiting(verdict) };
     });
-  }
-
-  #suggest(step: Step, workload: WorkloadDetails, verdict: NamedReadiness | undefined): Suggestion {
-    const risk = this.#risks.find(step, workload);
-    const policy = risk?.kind === 'denialAfterSwitch' || risk?.kind === 'notReady' ? risk.policy : undefined;
-    const own = verdict && underNamespacePolicy(verdict);
-    const gradual = policy?.spec.binding.allPods === true && own ? chooseGradualStep(policy, own) : undefined;
-    if (gradual === undefined) return toSuggestion(step, risk, workload.row);
-    return toSuggestion(gradual, this.#risks.find(gradual, workload), workload.row);
   }
 
   /**

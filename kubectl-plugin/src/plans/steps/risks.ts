@@ -5,7 +5,6 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { describeFile } from '../../forecast/denial-causes.ts';
 import { type Denial, forecast, forecastSwitch } from '../../forecast/forecast.ts';
-import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
 import type { WorkloadDetails } from '../../model/workload-rows.ts';
 import { findMissedPods } from '../protect/workload-steps.ts';
 import type { Step } from './step.ts';
@@ -16,6 +15,8 @@ export interface ForecastDenial {
   readonly policy: string;
   /** The program, for a message. A tenant chose this path. */
   readonly path: string;
+  /** The workload that made the exec, such as `Deployment shop/web`. */
+  readonly workloadTitle: string;
   /** The name of the proposal that has the exec. It is undefined if the exec is known from a violation. */
   readonly proposal?: string;
 }
@@ -23,9 +24,8 @@ export interface ForecastDenial {
 export type Risk =
   | { readonly kind: 'outage'; readonly outage: string; readonly readyFor: WorkloadPolicy | undefined }
   | { readonly kind: 'denialInNewPod'; readonly denial: ForecastDenial }
-  | { readonly kind: 'denialAfterSwitch'; readonly policy: WorkloadPolicy; readonly denial: ForecastDenial }
-  | { readonly kind: 'notReady'; readonly policy: WorkloadPolicy; readonly workloadTitle: string }
-  /** The step's effect depends on objects that were not read. */
+  | { readonly kind: 'denialAfterSwitch'; readonly denial: ForecastDenial }
+  /** The step's effect depends on objects that were not read, or on workloads that were not checked. */
   | { readonly kind: 'unknown' };
 
 /** Checks the steps for the workloads of one namespace. */
@@ -34,18 +34,10 @@ export class StepRisks {
   readonly #workloads: readonly WorkloadDetails[];
   /** All workloads of a shared policy ask about the same switch, so its forecast is computed only once. */
   readonly #switches = new Map<WorkloadPolicy, ForecastDenial | undefined>();
-  /** A workload that is not ready for the protect mode of the namespace's policy with `allPods`, if there is one. */
-  readonly #unready: NamedReadiness | undefined;
 
-  constructor(facts: Namespace, workloads: readonly WorkloadDetails[], verdicts: readonly NamedReadiness[]) {
+  constructor(facts: Namespace, workloads: readonly WorkloadDetails[]) {
     this.#namespace = facts;
     this.#workloads = workloads;
-    const checked = verdicts.flatMap((each) => underNamespacePolicy(each) ?? []);
-    // If every workload is scaled to zero, none can become ready, and `--ready-after` would never protect one. Such a
-    // namespace is treated like an empty one, whose later workloads are protected from their first start too.
-    this.#unready = checked.every(isScaledToZero)
-      ? undefined
-      : checked.find(({ readiness }) => readiness.verdict !== 'ready');
   }
 
   find(step: Step, workload: WorkloadDetails): Risk | undefined {
@@ -113,9 +105,9 @@ export class StepRisks {
     if (policy === undefined || !isReadable(policy) || statusErrorOf(policy) !== undefined)
       return { kind: 'unknown' };
     const denial = this.#switches.getOrInsertComputed(policy, () => this.#findAfterSwitch(policy));
-    if (denial !== undefined) return { kind: 'denialAfterSwitch', policy, denial };
-    if (policy.spec.binding.allPods !== true || this.#unready === undefined) return undefined;
-    return { kind: 'notReady', policy, workloadTitle: this.#unready.title };
+    if (denial !== undefined) return { kind: 'denialAfterSwitch', denial };
+    // The switch of a policy for all pods also affects workloads that have not been monitored for long enough.
+    return policy.spec.binding.allPods === true ? { kind: 'unknown' } : undefined;
   }
 }
 
@@ -123,20 +115,14 @@ export class StepRisks {
 function findRecorded(denials: readonly Denial[]): ForecastDenial | undefined {
   for (const denial of denials) {
     if (denial.begins === 'never' || denial.isAcknowledged === true) continue;
-    const found = { policy: denial.policy.metadata.name, path: describeFile(denial) };
+    const found = {
+      policy: denial.policy.metadata.name,
+      path: describeFile(denial),
+      workloadTitle: denial.workload.title,
+    };
     if (denial.source === 'violation') return found;
     if (denial.source === 'learning' && denial.role !== 'session' && denial.certainty === 'certain')
       return { ...found, proposal: denial.proposal };
   }
   return undefined;
-}
-
-/** Returns a workload's readiness under the policy of its namespace, if that policy monitors it. */
-export function underNamespacePolicy(verdict: NamedReadiness): NamedReadiness | undefined {
-  return managerOf(verdict.policy) === undefined ? verdict : verdict.underNamespacePolicy;
-}
-
-/** Whether the workload has no pod, starts none on a schedule, and has no other reason against protect mode. */
-function isScaledToZero({ judged, readiness }: NamedReadiness): boolean {
-  return readiness.cause === 'notStarted' && judged.pods.length === 0 && judged.workload.kind !== 'CronJob';
 }

@@ -41,21 +41,15 @@ export function toSuggestion(step: Step, risk: Risk | undefined, subject: StepSu
         describeInNewPod(risk.denial),
       );
     case 'denialAfterSwitch': {
-      const { policy, path, proposal } = risk.denial;
+      const { policy, path, workloadTitle, proposal } = risk.denial;
       const problem = `in protect mode, policy ${policy} would deny ${path}`;
-      if (proposal === undefined) return suggest(preview, problem);
+      if (proposal === undefined) return suggest(preview, `${problem} in ${workloadTitle}`);
       // The preview of the switch reads no proposals, so it would show no problem.
       return suggest(
         { kind: 'review', proposal },
         `${problem}, which is in proposal ${proposal}. If that program is still needed, allow it with "policy allow". Otherwise remove it from the proposal with "proposal deny"`,
       );
     }
-    case 'notReady':
-      // The preview of `policy protect` does not check readiness. That of `--ready-after` says what each workload lacks.
-      return suggest(
-        { kind: 'preview', of: { kind: 'readyAfter', policy: risk.policy } },
-        `${risk.workloadTitle} is not ready for the protect mode of policy ${risk.policy.metadata.name}`,
-      );
   }
 }
 
