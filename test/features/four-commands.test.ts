@@ -75,6 +75,41 @@ describe.each([
     expect(switched).not.toContain('warning');
   });
 
+  it.each(['before', 'after'])(
+    'the end of a pause does not warn of an allowed shell that learning first saw %s the first command',
+    async (when) => {
+      const cluster = await startCluster({ learning: true });
+      const web = await cluster.deploy('web');
+      if (when === 'before') web.exec(...shell('echo Hello Rome'));
+      await cluster.advance('1m');
+      await cluster.run(`protect ${scope} --restrict --record`);
+      await cluster.advance('5s');
+      if (when === 'before') await web.rollOut();
+      for (const greeting of GREETINGS) web.exec(...greeting);
+      await cluster.untilQuiet();
+      await cluster.run(`${allow} --yes --wait`);
+      await cluster.run(`protect ${scope} --mode protect --yes`);
+      await cluster.run('unprotect deploy/web --for 1h --reason drill');
+      expect(await print(cluster, 'unprotect deploy/web --for 0 --dry-run')).not.toContain('warning');
+      web.exec(...shell('du -s /data'));
+      expect(await print(cluster, 'unprotect deploy/web --for 0')).toContain('shell command: du -s /data');
+    },
+  );
+
+  it('warns of a learned shell that only a temporary exception allows', async () => {
+    const cluster = await startCluster({ learning: true });
+    await cluster.run(`protect ${scope} --restrict --record`);
+    await cluster.advance('5s');
+    const web = await cluster.deploy('web');
+    const set = 'policy set only-images app --workload deploy/web --reason test --wait';
+    await cluster.run(`${set} allowedShellCommands+=uptime`);
+    await cluster.run(`${set} allowedShellCommands+=date --for 1h`);
+    expect(web.exec(...shell('date'))).toBe('allowed');
+    expect(await print(cluster, `protect ${scope} --mode protect --dry-run`)).toContain(
+      'as learning has seen',
+    );
+  });
+
   it("the page's switch to protect mode suggests --ready-after if a workload is not ready", async () => {
     const { cluster } = await startMonitoring();
     const change = { name: 'only-images', mode: 'protect' } as const;

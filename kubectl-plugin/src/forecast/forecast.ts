@@ -188,6 +188,11 @@ function findDenials(outlook: Outlook, workload: Workload, known: KnownExec): De
         if (change.rollout === undefined && change.after?.includes(policy) !== true) continue;
         const found = findViolation(known, policy, rules);
         if (found === undefined) continue;
+        if (
+          found.certainty === 'unrecorded' &&
+          isCheckedShell(workload, known, rules, before.select(known, labels, nowMs))
+        )
+          continue;
         const earlier = before.select(known, labels, atMs);
         const violation = checkInferred(known, found, policy, earlier);
         if (violation === undefined) continue;
@@ -269,6 +274,30 @@ function checkInferred(
   return earlier.some((each) => forbids(each) && lastSeenMs > rulesSinceOf(each.policy))
     ? undefined
     : violation;
+}
+
+/**
+ * Whether a shell that learning saw without its command has already been checked against `rules`. Each forbidden
+ * command then has a violation of its own. That holds if a policy has had these rules since learning first saw the
+ * shell, or since one of the workload's pods started.
+ * @param current the policies that apply to the shell now
+ */
+function isCheckedShell(
+  { allPods }: Workload,
+  { source, exec }: KnownExec,
+  rules: EffectiveRules,
+  current: readonly AppliedPolicy[],
+): boolean {
+  if (source !== 'learning' || exec.arguments !== undefined) return false;
+  // A CronJob may have no pod left, so its last shell stands in for the start of a pod.
+  const starts =
+    allPods.length > 0 ? allPods.map(({ metadata }) => metadata.creationTimestamp) : [exec.lastSeen];
+  const toChecks = ({ executables }: EffectiveRules) => ({ ...executables, violationArguments: undefined });
+  return current.some(
+    (each) =>
+      isDeepStrictEqual(toChecks(each.rules), toChecks(rules)) &&
+      [exec.firstSeen, ...starts].some((time = '') => Date.parse(time) > rulesSinceOf(each.policy)),
+  );
 }
 
 /** Whether `earlier` denies the exec, and is either the previous version of `policy` or the policy that reported it. */

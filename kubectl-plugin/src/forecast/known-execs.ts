@@ -21,6 +21,7 @@ type PlacedExec = RecordedExec &
   WorkloadContainer &
   Pick<ViolationRecord, 'podName'> &
   Partial<Pick<ViolationRecord, 'occurrences' | 'matchedUsers' | 'lastObservedTimestamp'>> & {
+    readonly firstSeen?: string;
     readonly lastSeen?: string;
   };
 

@@ -214,30 +214,21 @@ export async function previewSurvey(
     ),
     ...(await previewFirstStarts(client, switched)),
     ...previewRecordings(survey),
-    ...warnOfDenials(withoutSettledDoubts(targets.flatMap(forecastTarget), judged)),
+    ...warnOfDenials(withoutReportedDoubts(targets.flatMap(forecastTarget), judged)),
     ...offerRound(survey, scope),
   ];
   const asks = untried !== undefined || monitored.size > 0 || losses.length > 0;
   return { notes, question: asks ? CONTINUE : undefined };
 }
 
-/**
- * Leaves out the incompletely recorded execs that need no warning. Those are the violations of a workload for which the
- * preview already warns of missing records, and what learning saw of a ready workload. Learning normally records no
- * shell command, and monitor mode has checked the commands of a ready workload since.
- */
-function withoutSettledDoubts(denials: readonly Denial[], judged: readonly PreviewedWorkload[]): Denial[] {
+/** Leaves out the incomplete violations of the workloads for which the preview already warns of missing records. */
+function withoutReportedDoubts(denials: readonly Denial[], judged: readonly PreviewedWorkload[]): Denial[] {
   const reported = new Set<object>(
     judged
       .filter(({ obstacle }) => obstacle?.cause === 'lostEvidence' || obstacle?.cause === 'unknownCommand')
       .flatMap(({ records }) => records),
   );
-  const ready = new Set(
-    judged.filter(({ verdict }) => verdict === 'ready').map(({ namespace, key }) => `${namespace} ${key}`),
-  );
-  const isSettled = ({ source, exec, policy, workload }: Denial): boolean =>
-    source === 'learning' ? ready.has(`${policy.metadata.namespace} ${workload.key}`) : reported.has(exec);
-  return denials.filter((each) => each.certainty !== 'unrecorded' || !isSettled(each));
+  return denials.filter(({ certainty, exec }) => certainty !== 'unrecorded' || !reported.has(exec));
 }
 
 function previewRecordings({ writes, waiting }: Survey): Note[] {
