@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { createSecureServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { devNull, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,8 +10,10 @@ import {
   toStoredExceptions,
   withStoredExceptions,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
-import { expect, it, onTestFinished } from 'vitest';
+import { createPlaceholderPair } from '@runtime-enforcer/certs/placeholder-pair';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from './connection.ts';
+import type { KubeFlags } from './kube-flags.ts';
 import { objectAt, POLICIES, toMode } from './objects.ts';
 
 it('writes temporary exceptions with a field manager that Flux leaves alone', async () => {
@@ -52,4 +55,58 @@ it('names an expired token of auth-provider oidc', async () => {
   };
   expect(() => connectWithExpiry(1_000)).toThrow('has expired, and only kubectl can refresh it');
   await connectWithExpiry(9_000_000_000).close();
+});
+
+describe('with a server that speaks HTTP/2', () => {
+  const WATCH_BYTES = 8 * 2 ** 20;
+
+  /** The server answers with the protocol's version and the impersonated groups, and `/watch` with a long text. */
+  async function connectToServer(more: KubeFlags = {}) {
+    const { certificate: cert, key } = await createPlaceholderPair(new Date());
+    const server = createSecureServer(
+      { cert, key, allowHTTP1: true, maxSessionMemory: 100 },
+      (request, response) => {
+        const { url, httpVersion, rawHeaders } = request;
+        const groups = rawHeaders.filter((_, index) =>
+          /^impersonate-group$/i.test(rawHeaders[index - 1] ?? ''),
+        );
+        response.end(url === '/watch' ? 'x'.repeat(WATCH_BYTES) : JSON.stringify({ httpVersion, groups }));
+      },
+    );
+    const onConnection = vi.fn<() => void>();
+    await once(server.on('secureConnection', onConnection).listen(0, '127.0.0.1'), 'listening');
+    const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const flags = { kubeconfig: devNull, server: url, insecureSkipTlsVerify: true, ...more };
+    const connection = connect({ flags, note: () => undefined, interactive: false });
+    onTestFinished(async () => {
+      vi.unstubAllEnvs();
+      await connection.close();
+      server.close();
+    });
+    return { client: connection.client, onConnection };
+  }
+
+  it('sends concurrent requests over one connection, also beside unread watches', async () => {
+    const { client, onConnection } = await connectToServer();
+    const watches = await Promise.all(
+      [1, 2, 3, 4, 5].map(async () => await client.stream({ path: '/watch' })),
+    );
+    for (const watch of watches) watch.on('error', () => undefined);
+    const answers = await Promise.all(
+      Array.from({ length: 12 }, async () => await client.request({ path: '/' })),
+    );
+    expect(answers).toEqual(Array.from({ length: 12 }, () => ({ httpVersion: '2.0', groups: [] })));
+    expect(onConnection).toHaveBeenCalledOnce();
+  });
+
+  it('sends each impersonated group in a header of its own', async () => {
+    const { client } = await connectToServer({ as: 'alice', asGroup: ['dev', 'ops'] });
+    expect(await client.request({ path: '/' })).toHaveProperty('groups', ['dev', 'ops']);
+  });
+
+  it('uses HTTP/1.1 if DISABLE_HTTP2 is set', async () => {
+    vi.stubEnv('DISABLE_HTTP2', 'true');
+    const { client } = await connectToServer();
+    expect(await client.request({ path: '/' })).toHaveProperty('httpVersion', '1.1');
+  });
 });

@@ -2,7 +2,6 @@
 // timeouts and retries. Unlike in kubectl, a request has a timeout even without `--request-timeout`.
 import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeConfig } from '@kubernetes/client-node';
 import {
@@ -69,9 +68,6 @@ export interface ConnectionOptions {
  * flag is invalid, or if an `oidc` token needs to be refreshed.
  */
 export function connect(options: ConnectionOptions): PlainConnection {
-  // The HTTP client undici has a parser in WebAssembly, which V8 optimizes in the background. Node would wait for that
-  // work before it exits, so these flags turn the optimization off.
-  setFlagsFromString('--no-wasm-tier-up --no-wasm-dynamic-tiering');
   const { flags } = options;
   const kubeconfig = readKubeconfig(flags.kubeconfig, process.env);
   const isPod = kubeconfig.files.length === 0 && process.env['KUBERNETES_SERVICE_HOST'] !== undefined;
@@ -79,14 +75,17 @@ export function connect(options: ConnectionOptions): PlainConnection {
     isPod && flags.server === undefined ? undefined : withProxy(resolveTarget(kubeconfig, flags));
   if (target !== undefined) checkOidcToken(target);
   const credentials = target && credentialsOf(target, options);
-  const pool = createPooledConfig((config) => {
+  // The API server needs a header of its own for each impersonated group. kubectl too reads DISABLE_HTTP2.
+  const allowsHttp2 = target?.impersonation === undefined && !process.env['DISABLE_HTTP2'];
+  const load = (config: KubeConfig): void => {
     if (credentials !== undefined) config.addAuthenticator(credentials);
     if (target === undefined) config.loadFromCluster();
     else {
       const user = credentials === undefined ? target.user : createCredentialProgramUser(target.user);
       config.loadFromClusterAndUser(target.cluster, user);
     }
-  });
+  };
+  const pool = createPooledConfig(load, { allowsHttp2 });
   if (target?.impersonation !== undefined) impersonate(pool.config, target.impersonation);
   const warnOnce = (text: string): void => {
     if (!printedWarnings.has(text)) options.note(`warning: ${escapeUnprintable(text)}`);

@@ -20,6 +20,20 @@ const IDLE_MS = 60_000;
  */
 export const MAX_CONNECTIONS = 32;
 
+/**
+ * The flow control of HTTP/2, with the sizes that kubectl has. The connection's window is so much larger than a
+ * stream's that unread watches cannot fill it.
+ */
+const HTTP2_OPTIONS = { connectionWindowSize: 2 ** 30, settings: { initialWindowSize: 2 ** 22 } };
+
+interface PoolOptions {
+  /**
+   * Whether concurrent requests may share one connection, which saves a short-lived program a TLS handshake for each of
+   * them. With HTTP/2, undici joins the values of a repeated header into one.
+   */
+  readonly allowsHttp2?: boolean;
+}
+
 /** The API server's address, the client's credentials, and the shared connections. */
 export interface PooledConfig {
   /**
@@ -38,7 +52,10 @@ export interface PooledConfig {
  *
  * @param load fills the empty configuration, for example `(config) => config.loadFromCluster()`
  */
-export function createPooledConfig(load: (config: KubeConfig) => void): PooledConfig {
+export function createPooledConfig(
+  load: (config: KubeConfig) => void,
+  poolOptions: PoolOptions = {},
+): PooledConfig {
   const config = new KubeConfig();
   const tokens = createTokenFile();
   config.addAuthenticator(tokens);
@@ -57,7 +74,7 @@ export function createPooledConfig(load: (config: KubeConfig) => void): PooledCo
     const key = poolKey(cluster, agentOptions);
     if (pool !== undefined && isDeepStrictEqual(pool.key, key)) return pool.dispatcher;
     if (pool !== undefined) retire(pool.dispatcher);
-    pool = { key, dispatcher: openDispatcher(config, cluster, agentOptions) };
+    pool = { key, dispatcher: openDispatcher(config, cluster, agentOptions, poolOptions) };
     return pool.dispatcher;
   }
 
@@ -85,7 +102,12 @@ function poolKey(cluster: Cluster | null, options: AgentOptions): readonly unkno
   return [cluster?.server, cluster?.proxyUrl, ca, cert, key, pfx, passphrase, rejectUnauthorized, servername];
 }
 
-function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOptions: AgentOptions): Dispatcher {
+function openDispatcher(
+  config: KubeConfig,
+  cluster: Cluster | null,
+  agentOptions: AgentOptions,
+  { allowsHttp2 = false }: PoolOptions,
+): Dispatcher {
   const options = config.createDispatcherOptions(cluster, agentOptions);
   if (options.type === 'proxy') {
     const { uri, requestTls, connect } = options;
@@ -111,8 +133,8 @@ function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOption
     return create.call({ createDispatcherOptions: () => trusting }, cluster, agentOptions);
   }
   return new Agent({
-    // With HTTP/2, requests share a connection, where an unread watch can block the other requests.
-    allowH2: false,
+    allowH2: allowsHttp2,
+    h2Options: HTTP2_OPTIONS,
     connections: MAX_CONNECTIONS,
     keepAliveTimeout: IDLE_MS,
     keepAliveMaxTimeout: IDLE_MS,
@@ -132,9 +154,9 @@ function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOption
  */
 function withTrust(tls: ConnectionOptions): ConnectionOptions {
   const anchored = { ...tls, allowPartialTrustChain: true };
-  if (tls.ca !== undefined || tls.rejectUnauthorized === false) return anchored;
-  // Create one context for all connections, so that the system's hundreds of certificates are parsed only once.
-  return { ...tls, secureContext: createSecureContext({ ...anchored, ca: readSystemAuthorities() }) };
+  if (tls.ca === undefined && tls.rejectUnauthorized !== false) anchored.ca = readSystemAuthorities();
+  // Create one context for all connections, so that the certificates and the key are parsed only once.
+  return { ...tls, secureContext: createSecureContext(anchored) };
 }
 
 /**

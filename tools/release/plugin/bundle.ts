@@ -29,7 +29,7 @@ export async function bundlePlugin(directory: string): Promise<Bundle> {
     // the name of each closure at run time, which slows down the matching of policies.
     minifySyntax: true,
     minifyWhitespace: true,
-    plugins: [withLazyImports(), withEmbeddedPage(page.files)],
+    plugins: [withLazyImports(), withEmbeddedPage(page.files), withUnoptimizedParser()],
     metafile: true,
     logLevel: 'warning',
   });
@@ -43,6 +43,22 @@ function withEmbeddedPage(files: PageFiles): Plugin {
   return {
     name: 'embedded-page',
     setup: (bundler) => bundler.onLoad({ filter: /server[\\/]page-files\.ts$/ }, () => ({ contents })),
+  };
+}
+
+/**
+ * Returns an esbuild plugin that keeps V8 from optimizing undici's parser of HTTP/1.1, which is WebAssembly. Node would
+ * wait for that work before it exits. The flags are set only when the parser is loaded, because after a change of flags
+ * V8 rejects the code cache of every built-in module that is loaded later.
+ */
+function withUnoptimizedParser(): Plugin {
+  const setFlags = "require('node:v8').setFlagsFromString('--no-wasm-tier-up --no-wasm-dynamic-tiering');";
+  return {
+    name: 'unoptimized-parser',
+    setup: (bundler) =>
+      bundler.onLoad({ filter: /llhttp(_simd)?-wasm\.js$/ }, async ({ path }) => ({
+        contents: `${await readFile(path, 'utf8')};${setFlags}`,
+      })),
   };
 }
 
