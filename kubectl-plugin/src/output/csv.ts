@@ -6,7 +6,7 @@ import type { Column } from './table.ts';
  * Matches a cell that a spreadsheet would evaluate as a formula, possibly after removing leading spaces. The library's
  * option `escape_formulas` misses a formula after a space.
  */
-const FORMULA = /^\s*[=+\-@＝＋－＠]/;
+const FORMULA = /^\s*[=+\-@\uff1d\uff0b\uff0d\uff20]/;
 
 /**
  * Formats rows as CSV, with the quoting of RFC 4180 but with LF as the line end. A cell that looks like a formula gets

@@ -25,6 +25,11 @@ describe('npm run package', () => {
     expect(bundle.includes('attributeTypeMap')).toBe(false);
   });
 
+  it('has only ASCII in its bundle, because one other character doubles the memory that the script needs', async () => {
+    const script = await readFile(join(OUTPUT, 'kubectl-runtime_enforcer.cjs'), 'utf8');
+    expect(/\P{ASCII}.{0,40}/u.exec(script)?.[0]).toBeUndefined();
+  });
+
   it('builds a complete archive with a checksum', async () => {
     const [archive = ''] = (await readdir(OUTPUT)).filter((name) => name.endsWith('.tar.gz'));
     const names = (await runHostCommand(['tar', '-tzf', join(OUTPUT, archive)])).trimEnd().split('\n');

@@ -8,6 +8,9 @@ const NAMESPACE = 'lazy-imports';
  */
 const NODE_MODULES = /^(node:)?(crypto|fs|http|net|tls|util)$/;
 
+/** Matches the built-in modules that take milliseconds to load, and that most runs of a program never call. */
+const RARELY_USED_NODE_MODULES = /^node:(child_process|zlib)$/;
+
 /**
  * Matches the npm packages that are rarely needed, and so are loaded on first use. Add only packages that have no side
  * effects, and whose default export is not used.
@@ -71,6 +74,15 @@ export function withLazyImports(): Plugin {
         }));
       };
       replace(NODE_MODULES, (name) => `module.exports = Object.create(require('${name}'));`);
+      replace(
+        RARELY_USED_NODE_MODULES,
+        (name) => `
+          const onDemand = new Proxy({}, { get: (_, key) => require('${name}')[key] });
+          // Every KubeConfig keeps a reference to this function, which alone must not load the module.
+          const spawn = (...given) => onDemand.spawn(...given);
+          module.exports = Object.create(onDemand, { __esModule: { value: false }, spawn: { value: spawn } });
+        `,
+      );
       replace(
         RARELY_USED,
         (name) => `

@@ -12,6 +12,17 @@ import { runHostCommand } from '../../host/host-command.ts';
 const PE_HEADER_POINTER = 0x3c;
 const CERTIFICATE_ENTRY = 168;
 
+const TRAINING = join(import.meta.dirname, 'training-program.ts');
+/** The main script of an executable with a code cache. V8 compiles the source instead if it rejects the cache. */
+const LOADER = `
+  const { getRawAsset } = require('node:sea');
+  const { Script } = require('node:vm');
+  // Skip freeing the heap, which Node does when a program ends by itself.
+  process.once('beforeExit', () => process.exit());
+  const source = Buffer.from(getRawAsset('script')).toString();
+  new Script(source, { cachedData: new Uint8Array(getRawAsset('cache')) }).runInThisContext()(require);
+`;
+
 /** Combines Node.js and a script into a single executable in `directory`, and returns the executable's path. */
 export async function createExecutable(
   script: string,
@@ -30,17 +41,39 @@ export async function createExecutable(
   if (platform.os === 'windows') await removeAuthenticode(base);
   const config = join(directory, 'sea.json');
   const settings = {
-    main: script,
+    // A code cache works only on the platform that created it, so cross builds get none.
+    ...(isHost ? await withCodeCache(script, directory, node) : { main: script }),
     executable: base,
     output: executable,
     disableExperimentalSEAWarning: true,
-    // The code cache halves the start-up time. It works only on the platform that created it, so cross builds get none.
-    useCodeCache: isHost,
+    // With this much room for new objects, a short command needs no garbage collection.
+    execArgv: ['--min-semi-space-size=16'],
   };
   await writeFile(config, JSON.stringify(settings));
   await runHostCommand([node.forHost, '--build-sea', config]);
   if (platform.os === 'darwin') await signAdHoc(executable);
   return executable;
+}
+
+/**
+ * Returns the settings for an executable that starts `script` from a code cache. The cache of Node's own setting
+ * `useCodeCache` lacks almost all functions, because V8 compiles a function only when it is first called.
+ */
+async function withCodeCache(script: string, directory: string, node: NodeRelease) {
+  const main = join(directory, 'main.cjs');
+  const assets = { script: join(directory, 'script.js'), cache: join(directory, 'script.cache') };
+  await writeFile(main, LOADER);
+  await writeFile(assets.script, `(function (require) {${await readFile(script, 'utf8')}\n})`);
+  const command = [
+    node.forHost,
+    '--predictable',
+    '--random-seed=1',
+    TRAINING,
+    assets.script,
+    assets.cache,
+  ] as const;
+  await runHostCommand([...command], { cwd: directory });
+  return { main, assets };
 }
 
 /** Signs a Mach-O file without a certificate. macOS on arm64 kills a program that has no signature. */
