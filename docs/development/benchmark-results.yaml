@@ -247,6 +247,17 @@ npm run bench -- plugin:
   plugin.baseline_node_ms: 51
   plugin.baseline_server_ms: 3
 
+# Measured with Node.js 26 on two busy cores of an AMD EPYC. Only the ratios repeat on such a machine.
+npm run bench -- plugin-calls:
+  plugin.small.kubectl_cpu_ms: 127
+  plugin.small.workloads_ratio: 2.87
+  plugin.small.violations_ratio: 3.20
+  plugin.small.explain_ratio: 2.93
+  plugin.large.kubectl_cpu_ms: 1727
+  plugin.large.workloads_ratio: 1.13
+  plugin.large.violations_ratio: 0.76
+  plugin.large.explain_ratio: 0.23
+
 # The three figures of `violations` are for 540, 5,400 and 15,012 violations.
 # Neither `plugin.together.worst_growth` nor `plugin.spread.worst_growth` was above 6.
 npm run bench -- plugin-growth:

@@ -75,6 +75,11 @@ const BENCHES: readonly {
     partOf: 'plugin',
     load: async () => (await import('./plugin-growth/growth.ts')).benchPluginGrowth,
   },
+  {
+    name: 'plugin-calls',
+    partOf: 'plugin',
+    load: async () => (await import('./plugin-calls/calls.ts')).benchPluginCalls,
+  },
   { name: 'workloads', load: async () => (await import('./plugin.ts')).benchWorkloads },
   { name: 'waits', load: async () => (await import('./waits.ts')).benchWaits },
   { name: 'admission', load: async () => (await import('./admission.ts')).benchAdmission },
