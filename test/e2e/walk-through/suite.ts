@@ -3,7 +3,7 @@
 // agents are replaced. A failed test prints the logs of the latest agents, also of those that have exited.
 //
 // RUNTIME_ENFORCER_SUITE selects a part by the name of its file, such as `pages` for the README and the
-// guides, `production`, `team`, `conditions`, `shells` or `updates`.
+// guides, `production`, `team`, `team-chart`, `conditions`, `shells` or `updates`.
 
 import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
@@ -15,7 +15,7 @@ import { buildImage } from '../../node/applications/images.ts';
 /**
  * Tests the first-use workflow from installation to uninstallation. When run by name, the suite also tests node
  * diagnosis and repair with doctor and the debugger, the protection of a namespace, conditions, the commands of the
- * README and the guides, the way to production, also with credentials, a team's releases, a cluster without shells,
+ * README and the guides, the way to production, also with credentials, a team's releases and its own chart, a cluster without shells,
  * and updates of a protected workload.
  */
 export const run: RunSuite = async (report, scope) => {
@@ -28,6 +28,7 @@ export const run: RunSuite = async (report, scope) => {
     await runWholeCluster('credentials', report, { applications: true });
     await alertmanagerBinary();
     await runWholeCluster('team', report, { applications: true });
+    await runWholeCluster('team-chart', report, { applications: true, withoutCollector: true });
     await runWholeCluster('pages', report, { applications: true });
     const npm = APPLICATIONS.filter(({ name }) => name === 'npm');
     await runWholeCluster('shells', report, {

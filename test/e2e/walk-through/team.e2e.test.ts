@@ -11,7 +11,9 @@ import { STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { note } from '../../harness/whole-cluster/notes.ts';
 import { pageSections, playCommand } from '../../harness/whole-cluster/page-player.ts';
 import type { PlayedCommand } from '../../harness/whole-cluster/played-document.ts';
+import { createPerson } from '../../harness/whole-cluster/person.ts';
 import { waitForAgent } from '../../harness/whole-cluster/product-pods.ts';
+import type { WholeCluster } from '../../harness/whole-cluster/whole-cluster.ts';
 import { blocksOf, PageReader } from './page-reader.ts';
 
 type Person = 'developer' | 'administrator';
@@ -32,7 +34,7 @@ spec:
 const started = useCluster('shop');
 const reader = new PageReader(started);
 const cleanUp = new AsyncDisposableStack();
-const kubeconfigs = new Map<Person, string>();
+const terminals = new Map<Person, Pick<WholeCluster, 'user'>>();
 let alerts: TeamAlerts;
 let effort = { commands: 0, commits: 0 };
 
@@ -42,18 +44,11 @@ async function read(command: string): Promise<string> {
 }
 
 async function addPerson(person: Person): Promise<void> {
-  await read(`kubectl create serviceaccount ${person} -n default`);
-  const token = (await read(`kubectl create token ${person} -n default`)).trim();
-  const config = JSON.parse(await read('kubectl config view --raw -o json')) as { users: { name: string }[] };
-  const users = config.users.map(({ name }) => ({ name, user: { token } }));
-  kubeconfigs.set(person, await started().cluster.user.writeKubeconfig(person, { ...config, users }));
+  terminals.set(person, await createPerson(started().cluster, person));
 }
 
 async function typeAs(person: Person, command: string, expected: readonly string[] = []): Promise<string> {
-  const { user } = started().cluster;
-  const asPerson: typeof user.command = (line, options) =>
-    user.command(`export KUBECONFIG=${kubeconfigs.get(person)}; ${line}`, options);
-  const printed = await playCommand({ user: { ...user, command: asPerson } }, { command, expected });
+  const printed = await playCommand(terminals.get(person) ?? expect.fail(person), { command, expected });
   await note(`${person}$ ${command}\n${printed}`);
   if (person === 'administrator') {
     effort.commands++;
