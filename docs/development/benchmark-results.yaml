@@ -3,16 +3,21 @@
 # After you change a value, run `npm run generate`, which rewrites the tables of the manual.
 
 npm run bench -- node:
-  node.idle: 0.48
-  node.idle_20: 0.72
-  node.idle_100: 1.11
-  node.edit: 11.8
-  node.ready: 2697
-  node.ready_1000: 2788
-  node.first_pod: 44 # The fourth pod took 51.5.
-  node.start: 15.3 # The fourth container took 6.4.
-  node.working_set_mib: 99
-  node.working_set_20_mib: 114
+  node.idle: 0.452
+  node.idle_20: 0.62
+  node.idle_100: 1.13
+  node.edit: 12.0
+  node.ready: 2309
+  node.ready_1000: 2508
+  node.ready_after_crash: 1205 # Release 0.10.0 takes 2,916.
+  node.ready_protected: 3827 # Release 0.10.0 takes 4,438.
+  node.first_pod: 27.4 # The fourth pod took 17.2.
+  node.start: 14.4 # The fourth container took 6.2.
+  node.unreclaimable_mib: 38
+  node.working_set_mib: 98
+  node.working_set_20_mib: 102
+  node.bare_ready: 307
+  node.bare_working_set_mib: 68
 
 npm run bench -- exec:
   exec.image_files.3: { '5.10': 315, '6.1': 399, '6.12': 278, '7.3': 316 }
@@ -323,6 +328,7 @@ no command:
   kubewarden.node.start: 0.6
   kubewarden.node.ready: 698
   kubewarden.node.ready_1000: 5115
+  kubewarden.node.unreclaimable_mib: 105 # 30 are anonymous, and 75 are the kernel's.
   kubewarden.node.working_set_mib: 131
   kubewarden.node.working_set_20_mib: 155
 

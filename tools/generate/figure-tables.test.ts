@@ -21,6 +21,10 @@ node:
   kubewarden.node.working_set_mib: 7
   kubewarden.node.working_set_20_mib: 8
   kubewarden.node.ready: 9
+  node.unreclaimable_mib: 10
+  kubewarden.node.unreclaimable_mib: 11
+  node.ready_1000: 12
+  kubewarden.node.ready_1000: 13
 `;
 
 it("shows each cost beside that of Kubewarden's product", () => {
@@ -28,13 +32,15 @@ it("shows each cost beside that of Kubewarden's product", () => {
   expect(page).toContain('| instructions to check a listed program | 2 | 3,000 (version 0.10) |');
   expect(page).toContain('with 1,000 policies | 5 MiB | 8 MiB (version 0.8) |');
   expect(page).toContain('without policies | 6,000 million | 9 million (version 0.8) |');
+  expect(page).toContain('cannot reclaim, without policies | 10 MiB | 11 MiB (version 0.8) |');
+  expect(page).toContain('with 1,000 policies | 12 million | 13 million (version 0.8) |');
 });
 
 it('prints only the figures that have a limit, and marks those that miss it', () => {
-  const page = fillBenchmarks('node.idle: 0.5, node.first_pod: 40, load.policies_per_second: 999');
-  expect(page).toContain('| `node.idle` | 0.5 | 0.7 |');
+  const page = fillBenchmarks('node.idle: 0.4, node.bare_ready: 40, load.policies_per_second: 999');
+  expect(page).toContain('| `node.idle` | 0.4 | 0.45 |');
   expect(page).toContain('| `load.policies_per_second` | **999** | at least 1,000 |');
-  expect(page).not.toContain('first_pod');
+  expect(page).not.toContain('bare_ready');
 });
 
 it('compares the value of each kernel with the limit for that kernel', () => {

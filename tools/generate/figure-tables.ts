@@ -40,7 +40,14 @@ export function withCosts(page: string, results: Results): string {
     compare('instructions to check a listed program', 'exec.allowed.3', '', '0.10', STABLE_KERNEL),
     compare('memory of an agent without policies', 'node.working_set_mib', ' MiB', '0.8'),
     compare('memory of an agent with 1,000 policies', 'node.working_set_20_mib', ' MiB', '0.8'),
+    compare(
+      'memory that the kernel cannot reclaim, without policies',
+      'node.unreclaimable_mib',
+      ' MiB',
+      '0.8',
+    ),
     compare('instructions to start an agent without policies', 'node.ready', ' million', '0.8'),
+    compare('instructions to start an agent with 1,000 policies', 'node.ready_1000', ' million', '0.8'),
   ]);
   return withSection(page, 'costs', table);
 }
