@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer as createHttpServer } from 'node:http';
+import { createSecureServer, type ServerHttp2Session } from 'node:http2';
 import { createServer as createHttpsServer } from 'node:https';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -12,7 +13,7 @@ import {
   createCompanyAuthorities,
 } from '@runtime-enforcer/certs/testing/company-authorities';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { createApiClient } from './api-client.ts';
+import { type ApiClient, createApiClient } from './api-client.ts';
 import { createPooledConfig } from './pooled-config.ts';
 
 const company = await createCompanyAuthorities();
@@ -32,7 +33,7 @@ beforeAll(async () => {
   };
 });
 
-async function createTlsServer(issuer: Issuer): Promise<Server> {
+async function issuePair(issuer: Issuer): Promise<{ cert: string; key: string }> {
   const { certificate, key } = await issueCertificate(authorities[issuer], {
     commonName: 'server',
     dnsNames: ['localhost'],
@@ -40,8 +41,11 @@ async function createTlsServer(issuer: Issuer): Promise<Server> {
     now: new Date(),
     validForMs: 3_600_000,
   });
-  const cert = certificate + authorities[issuer].certificate;
-  return createHttpsServer({ cert, key }, (_request, response) => response.end('{"major":"1"}'));
+  return { cert: certificate + authorities[issuer].certificate, key };
+}
+
+async function createTlsServer(issuer: Issuer): Promise<Server> {
+  return createHttpsServer(await issuePair(issuer), (_request, response) => response.end('{"major":"1"}'));
 }
 
 async function listen(server: Server): Promise<number> {
@@ -68,8 +72,12 @@ async function createProxy(route: Route, port: number): Promise<Server> {
   return proxy.on('connect', (_request, client: Duplex) => tunnel(client, 'HTTP/1.1 200 OK\r\n\r\n'));
 }
 
-async function readVersion(route: Route, issuer: Issuer, named?: keyof CompanyAuthorities): Promise<unknown> {
-  const port = await listen(await createTlsServer(issuer));
+async function createClient(
+  route: Route,
+  server: Server,
+  { named, allowsHttp2 = false }: { named?: keyof CompanyAuthorities | undefined; allowsHttp2?: boolean },
+): Promise<ApiClient> {
+  const port = await listen(server);
   const cluster = {
     name: 'test',
     server: `https://localhost:${port}`,
@@ -78,9 +86,16 @@ async function readVersion(route: Route, issuer: Issuer, named?: keyof CompanyAu
     proxyUrl:
       route === 'direct' ? '' : `${route}://localhost:${await listen(await createProxy(route, port))}`,
   };
-  const pool = createPooledConfig((config) => config.loadFromClusterAndUser(cluster, { name: 'test' }));
+  const pool = createPooledConfig((config) => config.loadFromClusterAndUser(cluster, { name: 'test' }), {
+    allowsHttp2,
+  });
   onTestFinished(async () => await pool.close());
-  return await createApiClient(pool).request({ path: '/version' });
+  return createApiClient(pool);
+}
+
+async function readVersion(route: Route, issuer: Issuer, named?: keyof CompanyAuthorities): Promise<unknown> {
+  const client = await createClient(route, await createTlsServer(issuer), { named });
+  return await client.request({ path: '/version' });
 }
 
 describe.each(ROUTES)("on the route %s, if the system trusts a company's root", (route) => {
@@ -96,3 +111,44 @@ describe.each(ROUTES)("on the route %s, if the system trusts a company's root", 
     await expect(readVersion(route, issuer, named)).rejects.toThrow(/certificate/);
   });
 });
+
+describe.each(['direct', 'http', 'https'] as const)(
+  'on the route %s to a server that speaks HTTP/2',
+  (route) => {
+    /** The server answers with the protocol's version, but never ends its answer to `/watch`. */
+    async function connectToServer(allowsHttp2: boolean) {
+      const options = { ...(await issuePair('cluster')), allowHTTP1: true };
+      const server = createSecureServer(options, ({ url, httpVersion }, response) => {
+        if (url === '/watch') response.write('\n');
+        else response.end(JSON.stringify(httpVersion));
+      });
+      const sessions: ServerHttp2Session[] = [];
+      server.on('session', (session) => sessions.push(session));
+      return { client: await createClient(route, server, { named: 'cluster', allowsHttp2 }), sessions };
+    }
+
+    it('uses HTTP/1.1 unless HTTP/2 is allowed', async () => {
+      const { client } = await connectToServer(false);
+      expect(await client.request({ path: '/' })).toBe('1.1');
+    });
+
+    it('uses HTTP/2 if that is allowed', async () => {
+      const { client } = await connectToServer(true);
+      expect(await client.request({ path: '/' })).toBe('2.0');
+    });
+
+    it('replaces a connection whose ping gets no answer', async () => {
+      vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+      onTestFinished(() => void vi.useRealTimers());
+      const { client, sessions } = await connectToServer(true);
+      const watch = await client.stream({ path: '/watch' });
+      const failed = vi.fn<(error: Error) => void>();
+      watch.on('error', failed).resume();
+      // No answer can arrive during this call.
+      vi.advanceTimersByTime(30_000);
+      await vi.waitFor(() => expect(failed).toHaveBeenCalled());
+      expect(await client.request({ path: '/' })).toBe('2.0');
+      expect(sessions).toHaveLength(2);
+    });
+  },
+);

@@ -20,11 +20,14 @@ const IDLE_MS = 60_000;
  */
 export const MAX_CONNECTIONS = 32;
 
-/**
- * The flow control of HTTP/2, with the sizes that kubectl has. The connection's window is so much larger than a
- * stream's that unread watches cannot fill it.
- */
-const HTTP2_OPTIONS = { connectionWindowSize: 2 ** 30, settings: { initialWindowSize: 2 ** 22 } };
+const HTTP2_OPTIONS = {
+  // Unread watches must not fill the connection's window. Each stream keeps undici's window of 256 KiB, because a
+  // connection of Node.js stalls once its streams hold about 10 MB of unread data.
+  connectionWindowSize: 2 ** 30,
+  // A request that times out leaves its connection open, so retries would fail on the same dead connection. undici
+  // closes a connection only if a ping is still unanswered when the next ping is due.
+  pingInterval: 15_000,
+};
 
 interface PoolOptions {
   /**
@@ -109,6 +112,7 @@ function openDispatcher(
   { allowsHttp2 = false }: PoolOptions,
 ): Dispatcher {
   const options = config.createDispatcherOptions(cluster, agentOptions);
+  const protocol = { allowH2: allowsHttp2, h2Options: HTTP2_OPTIONS };
   if (options.type === 'proxy') {
     const { uri, requestTls, connect } = options;
     // Like kubectl, verify an HTTPS proxy with the cluster's certificate authority. The system's authorities are
@@ -117,9 +121,10 @@ function openDispatcher(
       ? withTrust({ ca: [requestTls.ca ?? [], readSystemAuthorities()].flat() })
       : {};
     return new ProxyAgent({
+      ...protocol,
       uri,
       connect,
-      requestTls: withTrust(requestTls),
+      requestTls: { ...withTrust(requestTls), allowH2: allowsHttp2 },
       proxyTls,
     } as ProxyAgent.Options);
   }
@@ -133,8 +138,7 @@ function openDispatcher(
     return create.call({ createDispatcherOptions: () => trusting }, cluster, agentOptions);
   }
   return new Agent({
-    allowH2: allowsHttp2,
-    h2Options: HTTP2_OPTIONS,
+    ...protocol,
     connections: MAX_CONNECTIONS,
     keepAliveTimeout: IDLE_MS,
     keepAliveMaxTimeout: IDLE_MS,
