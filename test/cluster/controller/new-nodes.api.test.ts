@@ -211,6 +211,7 @@ it('gives a protected DaemonSet its place on each of ten new nodes that pending 
     // A real node is not ready at first, and the DaemonSet's pod is the only one that tolerates that.
     await joinNode(client, node, [], { conditions: [{ type: 'Ready', status: 'False' }] });
     await expect.poll(() => nodesOf('app=logs')).toContain(node);
+    expect(await nodesOf(`fills=${node}`)).toEqual([]);
     await setReady(objectPath({ resource: NODES, name: node, subresource: 'status' }), 'True');
     await expect.poll(() => nodesOf(`fills=${node}`)).toHaveLength(7);
     await expect.poll(() => placeOf(`shop/${node}-protected`)).toMatch(waitsFor(node, 'Unschedulable'));

@@ -81,28 +81,31 @@ export async function joinNode(
   status: object = {},
 ): Promise<void> {
   const labels = { 'kubernetes.io/os': 'linux', 'kubernetes.io/hostname': name };
-  const node = { apiVersion: 'v1', kind: 'Node', metadata: { name, labels }, spec: { taints } };
-  await client.request({ method: 'POST', path: collectionPath(NODES), body: node });
-  await beat(client, name, {
+  // The node is created together with its status, as a kubelet does it. Kubernetes removes the taint `not-ready` from a
+  // node without conditions, and other pods could then fill the node before its DaemonSets.
+  const firstStatus = {
+    ...createReadyStatus(),
     allocatable: { cpu: '4', memory: '8Gi', pods: '110' },
     nodeInfo: { containerRuntimeVersion: 'containerd://2.2.1' },
     ...status,
-  });
+  };
+  const body = { metadata: { name, labels }, spec: { taints }, status: firstStatus };
+  await client.request({ method: 'POST', path: collectionPath(NODES), body });
 }
 
-async function beat(client: ApiClient, name: string, more: object = {}): Promise<void> {
-  const now = new Date().toISOString();
-  const status = {
-    conditions: [
-      { type: 'Ready', status: 'True', reason: 'KubeletReady', message: '', lastHeartbeatTime: now },
-    ],
-    ...more,
+function createReadyStatus() {
+  const lastHeartbeatTime = new Date().toISOString();
+  return {
+    conditions: [{ type: 'Ready', status: 'True', reason: 'KubeletReady', message: '', lastHeartbeatTime }],
   };
+}
+
+async function beat(client: ApiClient, name: string): Promise<void> {
   await client.request({
     method: 'PATCH',
     path: objectPath({ resource: NODES, name, subresource: 'status' }),
     patchType: 'application/merge-patch+json',
-    body: { status },
+    body: { status: createReadyStatus() },
   });
 }
 
