@@ -94,6 +94,7 @@ async function reportShell(
   containerName: string,
   image: string,
   caller: string,
+  command = 'true',
 ): Promise<void> {
   const now = new Date().toISOString();
   node.agent.violations.put(`${workloadName} ${containerName} ${caller}`, {
@@ -106,7 +107,7 @@ async function reportShell(
     image,
     executablePath: examplePath(SHELL),
     caller,
-    arguments: ['sh', '-c', 'true'],
+    arguments: ['sh', '-c', command],
     nodeName: 'node-1',
     action: 'protect',
     reason: 'Caller',
@@ -353,23 +354,26 @@ it('names the image for a generated Deployment and for an injected sidecar', asy
   await reportShell('hello-1', 'app', 'example.org/hello:1', '/bin/node');
   await reportShell('web', 'vault', `${SIDECAR}:1`, '/bin/agent');
   await reportShell('web', 'app', 'mirror.example/hub/web:1', '/bin/web');
+  const before = new Set((await listed()).map((each) => JSON.stringify(each)));
   await plugin('policy allow base --from-violations --wait');
-  const scopes = (await listed()).flatMap(({ container, image, workload }) =>
-    container === undefined ? [] : [[container, image ?? workload]],
-  );
+  const scopes = (await listed())
+    .filter((each) => !before.has(JSON.stringify(each)))
+    .map(({ container, image, workload }) => [container, image ?? workload]);
   expect(scopes).toHaveLength(3);
   expect(scopes).toEqual(
     expect.arrayContaining([
       ['app', 'example.org/hello'],
       ['vault', SIDECAR],
-      ['app', { kind: 'Deployment', name: 'web' }],
+      // The template of `web` has one container, so its exception names none.
+      [undefined, { kind: 'Deployment', name: 'web' }],
     ]),
   );
   expect(await outcomeOf(`deploy/hello-2 ${SHELL} --caller /bin/node -- sh -c true`)).toBe('allowed');
 });
 
 it('reads the violations of all tags and namespaces for an exception in all namespaces', async () => {
-  await reportShell('web', 'mesh', 'example.org/mesh:7', '/bin/mesh');
+  // The previous test has allowed `true` in every container of `web`.
+  await reportShell('web', 'mesh', 'example.org/mesh:7', '/bin/mesh', 'date');
   await plugin('policy allow cluster-policy --from-violations --image example.org/mesh -A -n default');
   const { exceptions } = (await read(CLUSTER_PATH))['spec'] as { exceptions: object[] };
   expect(exceptions.at(-1)).toEqual({
