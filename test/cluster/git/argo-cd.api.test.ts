@@ -3,7 +3,12 @@
 
 import { cp, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import {
+  API_VERSION,
+  PAUSE_REQUEST_ANNOTATION,
+  POLICY_LABEL,
+} from '@runtime-enforcer/api/resources/api-names';
+import { formatPauseRequest, type PauseRequest } from '@runtime-enforcer/api/resources/pause-request';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { parse } from 'yaml';
@@ -22,10 +27,12 @@ import {
   exportAsTheGuideSays,
   learn,
   PLUGIN,
+  readDrift,
   readPolicy,
   readSection,
   succeed,
   toDeployment,
+  withoutDrift,
   withoutPath,
 } from './shop-files.ts';
 
@@ -270,9 +277,8 @@ it('takes a learned policy into git, without a path that the review has removed'
   await expectClusterEqualsGit();
   expect(await readPolicy(shell, 'deploy-web')).toBe('monitor /app/server /usr/bin/curl');
   await expect.poll(() => readPods('web')).toBe('deploy-web app:1');
-  // The controller cannot know that the missing path was removed on purpose, so it keeps the proposal.
-  expect(await run('kubectl get workloadpolicyproposals -o name')).toContain('/deploy-web\n');
-  await run('kubectl delete workloadpolicyproposal deploy-web');
+  // The file names the proposal from which it was made, so the controller knows that the path was removed on purpose.
+  await expect.poll(() => run('kubectl get workloadpolicyproposals -o name')).toBe('');
 });
 
 it('removes a path, and switches the mode', async () => {
@@ -291,20 +297,22 @@ it('is degraded while a node cannot load the policy', async () => {
   await expectClusterEqualsGit();
 });
 
-it('removes a path from a promoted policy, after the repair that doctor prints', async () => {
+it('removes a path from a promoted policy at once, and a setting after the repair that doctor prints', async () => {
   await learn(shop, 'cart');
   await run(`${PLUGIN} promote deploy-cart --deny-drift`);
-  const file = withoutPath(await run(`${PLUGIN} export deploy-cart`), '/usr/bin/wget');
+  const file = withoutDrift(withoutPath(await run(`${PLUGIN} export deploy-cart`), '/usr/bin/wget'));
   await commit({ 'cart-policy': file });
-  // Argo CD sees the extra path, but no sync removes it.
-  await expectApplication('shop', { sync: 'OutOfSync' });
-  expect(await readPolicy(shell, 'deploy-cart')).toContain('/usr/bin/wget');
+  // Argo CD does not notice a setting that the file lacks and another field manager owns.
+  await expectApplication('shop');
+  expect(await readPolicy(shell, 'deploy-cart')).toBe('monitor /app/server /usr/bin/curl');
+  expect(await readDrift(shell, 'deploy-cart')).toBe('Deny');
   const [finding] = await findingsOf('second-owners');
-  expect(finding?.message).toContain('the applied file lacks them: "/usr/bin/wget"');
+  expect(finding?.message).toMatch(/the applied file lacks them: \S*drift/);
   await run(finding?.repair ?? 'false');
   await commit({ 'cart-policy': file.replace('mode: monitor', 'mode: protect') });
   await expectClusterEqualsGit();
   expect(await readPolicy(shell, 'deploy-cart')).toBe('protect /app/server /usr/bin/curl');
+  expect(await readDrift(shell, 'deploy-cart')).toBe('');
 });
 
 it('binds the first pods by autoBind, with a sync wave', async () => {
@@ -373,6 +381,22 @@ it('keeps an opening through a sync, without drift', async () => {
   await expectClusterEqualsGit();
   expect(await run(`${PLUGIN} policy exceptions -o json`)).toContain('incident');
   await run(`${PLUGIN} unprotect deploy/web --for 0 --yes`);
+});
+
+it('keeps a pause that the person on call has requested through a sync, without drift', async () => {
+  const user = await run("kubectl auth whoami -o 'jsonpath={.status.userInfo.username}'");
+  const request = async (wanted: Pick<PauseRequest, 'until' | 'reason'>) => {
+    const text = formatPauseRequest({ ...wanted, user, time: new Date().toISOString() });
+    await run(`kubectl annotate wp web-v2 '${PAUSE_REQUEST_ANNOTATION}=${text}'`);
+  };
+  const listExceptions = () => run(`${PLUGIN} policy exceptions -o json`);
+  await request({ until: new Date(Date.now() + 3_600_000).toISOString(), reason: 'night shift' });
+  await expect.poll(listExceptions).toContain('night shift');
+  await commit({ policy });
+  await expectClusterEqualsGit();
+  expect(await listExceptions()).toContain('night shift');
+  await request({});
+  await expect.poll(listExceptions).not.toContain('night shift');
 });
 
 it('breaks glass without automatic syncs, and the next one restores git', async () => {

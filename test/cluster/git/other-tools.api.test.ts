@@ -15,9 +15,11 @@ import {
   exportAsTheGuideSays,
   learn,
   PLUGIN,
+  readDrift,
   readPolicy,
   succeed,
   toDeployment,
+  withoutDrift,
   withoutPath,
 } from './shop-files.ts';
 
@@ -68,17 +70,19 @@ describe.each([
     expect(diff).toMatchObject({ code: 0, stderr: '' });
   });
 
-  it('does the same with a promoted policy, after the command that policy diff prints', async () => {
+  it('removes a path from a promoted policy at once, and a setting after the command that policy diff prints', async () => {
     const name = `${tool}-promoted`;
     await sync(name, [toDeployment(name)]);
     await learn(node.cluster, name);
     await run(`${PLUGIN} promote deploy-${name} --deny-drift`);
-    const reviewed = withoutPath(await run(`${PLUGIN} export deploy-${name}`), '/usr/bin/wget');
-    await expectSynced(name, reviewed, 'monitor /app/server /usr/bin/curl /usr/bin/wget');
+    const reviewed = withoutDrift(withoutPath(await run(`${PLUGIN} export deploy-${name}`), '/usr/bin/wget'));
+    await expectSynced(name, reviewed, 'monitor /app/server /usr/bin/curl');
+    expect(await readDrift(node.shell, `deploy-${name}`)).toBe('Deny');
     const { stderr } = await node.shell.plugin(`policy diff deploy-${name} -f -`, { input: reviewed });
-    await run(/lacks them: "\/usr\/bin\/wget".*: (kubectl .*)/.exec(stderr)?.[1] ?? expect.fail(stderr));
+    await run(/lacks them: \S*drift.*: (kubectl .*)/.exec(stderr)?.[1] ?? expect.fail(stderr));
     const file = withoutPath(reviewed, '/usr/bin/curl').replace('mode: monitor', 'mode: protect');
     await expectSynced(name, file, 'protect /app/server');
+    expect(await readDrift(node.shell, `deploy-${name}`)).toBe('');
   });
 });
 

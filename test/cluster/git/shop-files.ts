@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { expect } from 'vitest';
+import { parseDocument } from 'yaml';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { documentBlocks, typedCommands } from '../../harness/checks/document-blocks.ts';
 import type { ClusterContents } from '../../harness/plugin/cluster-contents.ts';
@@ -57,6 +58,18 @@ export async function exportAsTheGuideSays(shell: PluginRunner, name: string): P
 export function withoutPath(file: string, path: string): string {
   expect(file).toContain(`- ${path}\n`);
   return file.replace(new RegExp(` *- ${path}\n`), '');
+}
+
+/** Removes the setting `drift` from the rules of the policy's container. */
+export function withoutDrift(file: string): string {
+  const document = parseDocument(file);
+  expect(document.deleteIn(['spec', 'rulesByContainer', 'app', 'executables', 'drift'])).toBe(true);
+  return document.toString();
+}
+
+export async function readDrift(shell: PluginRunner, name: string): Promise<string> {
+  const field = '{.spec.rulesByContainer.app.executables.drift}';
+  return await succeed(shell, `kubectl get wp ${name} -n shop -o 'jsonpath=${field}'`);
 }
 
 /** The mode of a stored policy, and the allow-list of its container. */
