@@ -373,19 +373,26 @@ RUNTIME_ENFORCER_SUITE=slow-stop npm test -- faults:
   short pods beside a stopping pod: { ran: 42, slowest_s: 10, unchecked: 0 }
 
 RUNTIME_ENFORCER_SUITE=gate-events npm test -- faults:
-  proportional set size of the gates on the host and in the pod, MiB: 1.5
+  proportional set size of the gates on the host and in the pod, MiB: 1.8
 
 RUNTIME_ENFORCER_SUITE=gate-upgrades npm test -- faults:
-  forbidden execs during an upgrade from 0.9.2, a rollback and a failed upgrade: { attempts: 2898, ran: 0 }
-  seconds from helm uninstall with a dead agent until a waiting container starts, gate in the pod: 54
+  forbidden execs during an upgrade from 0.10.0, a rollback and a failed upgrade: { attempts: 6054, ran: 0 }
+  seconds from helm uninstall with a dead agent until a waiting container starts, gate in the pod: 119
 
 RUNTIME_ENFORCER_SUITE=gate-resets npm test -- faults:
-  seconds from helm uninstall with a dead agent until a waiting container starts, gate on the host: 81
+  seconds from helm uninstall with a dead agent until a waiting container starts, gate on the host: 118
 
 RUNTIME_ENFORCER_SUITE=gate-outage npm test -- faults:
-  seconds from helm uninstall with a dead agent until a waiting container starts, node reset just after: 153
-  seconds from a reset until the protected pod starts: 188
-  seconds from that reset until the agent is ready: 302
+  seconds from helm uninstall with a dead agent until a waiting container starts, node reset just after: 173
+  seconds from a reset until the protected pod starts: 197
+  seconds from that reset until the agent is ready: 317
+
+# Seconds from the gate's first refusal after a reset until the agent's pod starts.
+RUNTIME_ENFORCER_SUITE=gate-daemon-sets npm test -- faults:
+  an ordinary reset: 2
+  the agent's volume is 90 s late: 134
+  the agent needs a protected network plugin: 174
+  the agent also needs a volume from a protected pod: 246
 
 # `skips` has one count for each answer. benchmarks.md shows how to choose the kernel.
 RUNTIME_ENFORCER_TEST_NAME='figures of skips' npm test -- kernel:
