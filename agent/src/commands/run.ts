@@ -24,7 +24,7 @@ const START_V8_FLAGS = [
   '--semi-space-growth-factor=1',
   '--heap-growing-percent=50',
   // Use only the interpreter and the compiler Maglev. Once Turbofan has run, 6 MiB of its code stay in the working set.
-  // Sparkplug would keep 3 MiB of machine code for functions that are fast enough in the interpreter.
+  // Sparkplug would save an eighth of the processor time in a flood of execs, but it would add 3 MiB and slow the start.
   '--no-turbofan',
   '--no-sparkplug',
   // Optimize only code that runs very often. Optimizing takes time and memory, which code that runs only at startup
