@@ -30,7 +30,9 @@ export interface ContainerFiles {
 }
 
 export function createContainerFiles(): ContainerFiles {
-  const execs: { readonly path: string; readonly name: string; readonly pid: number }[] = [];
+  /** The container's execs, by the name that the kernel gives their processes. */
+  const execs = new Map<string, { readonly path: string; readonly pid: number }[]>();
+  let execCount = 0;
   const loads = new Set<string>();
   let isIncomplete = false;
   return {
@@ -38,12 +40,14 @@ export function createContainerFiles(): ContainerFiles {
       // Find out which script made this exec. If a script starts a program, the kernel reports the interpreter as the
       // caller, but the process is named after the script. So look for an earlier exec of a file with that name,
       // preferably by this process or its parent.
-      const named = execs.filter(({ name }) => name === command);
+      const named = execs.get(command) ?? [];
       const own = named.findLast((each) => each.pid === pid || each.pid === parentPid);
       const paths = new Set((own ? [own] : named).map((each) => each.path));
       const [script] = paths.size === 1 ? paths : [];
-      const name = fileNameOf(path).slice(0, COMMAND_BYTES - 1);
-      if (execs.length < 2 * MAX_LEARNED_PATHS && isRestrictable(path)) execs.push({ path, name, pid });
+      if (execCount < 2 * MAX_LEARNED_PATHS && isRestrictable(path)) {
+        execs.getOrInsert(fileNameOf(path).slice(0, COMMAND_BYTES - 1), []).push({ path, pid });
+        execCount++;
+      }
       return script === caller ? undefined : script;
     },
     addLoad({ path, reason, fileState = 'Volume', loadedAs, ...facts }) {
