@@ -25,6 +25,8 @@ import { openKernel, type Kernel } from './kernel.ts';
 const RELAY = `${PROGRAMS}/relay`;
 /** The exit code of a guest program whose exec or mapping failed with EPERM. */
 const DENIED = 66;
+/** What a guest program that is named `node` prints for a denied exec, because the kernel answers it with EACCES. */
+const DENIED_TO_NODE = 'exec: EACCES\n';
 
 const POLICIES: Readonly<Record<Protection, (incident: Incident) => WorkloadPolicy>> = {
   image: () => policyWith({ executables: IMAGE_SETTINGS }),
@@ -75,7 +77,8 @@ describe('public incidents', () => {
 
   const isDenied = async (policyId: number, run: Run, origin: 'entrypoint' | 'exec'): Promise<boolean> => {
     const argv = origin === 'exec' ? run : [SHELL, ...run];
-    const { exitCode } = await runInContainer(kernel, place, { argv, policyId, origin });
+    const { exitCode, output, violations } = await runInContainer(kernel, place, { argv, policyId, origin });
+    if (output === DENIED_TO_NODE && violations > 0) return true;
     ok(exitCode === 0 || exitCode === DENIED, `${argv.join(' ')}: exit code ${exitCode}`);
     return exitCode === DENIED;
   };
