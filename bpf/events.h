@@ -70,7 +70,8 @@ __attribute__((noinline)) int hash_arguments(__u32 scratch_id)
 /* The name of a task distinguishes the scripts of one interpreter. */
 __attribute__((noinline)) int hash_task_name(void)
 {
-	__u64 name[COMMAND_BYTES / sizeof(__u64)];
+	/* Some kernels, such as Linux 6.1, do not write the bytes after the end of the name. */
+	__u64 name[COMMAND_BYTES / sizeof(__u64)] = {};
 
 	bpf_get_current_comm(name, sizeof(name));
 	return mix(mix(hash_seed, name[0]), name[1]);
