@@ -3,63 +3,64 @@
 # After you change a value, run `npm run generate`, which rewrites the tables of the manual.
 
 npm run bench -- node:
-  node.idle: 0.452
-  node.idle_20: 0.62
-  node.idle_100: 1.13
-  node.edit: 12.0
-  node.ready: 2309
-  node.ready_1000: 2508
-  node.ready_after_crash: 1205 # Release 0.10.0 takes 2,916.
-  node.ready_protected: 3827 # Release 0.10.0 takes 4,438.
-  node.first_pod: 27.4 # The fourth pod took 17.2.
-  node.start: 14.4 # The fourth container took 6.2.
+  node.idle: 0.465
+  node.idle_20: 0.65
+  node.idle_100: 1.16
+  node.edit: 12.1
+  node.ready: 2315
+  node.ready_1000: 2505
+  node.ready_after_crash: 1206 # Release 0.10.0 takes 2,916.
+  node.ready_protected: 3825 # Release 0.10.0 takes 4,438.
+  node.first_pod: 27.1
+  node.start: 14.4
   node.unreclaimable_mib: 38
   node.working_set_mib: 98
   node.working_set_20_mib: 102
-  node.bare_ready: 307
+  node.bare_ready: 304
   node.bare_working_set_mib: 68
 
 npm run bench -- exec:
-  exec.image_files.3: { '5.10': 315, '6.1': 399, '6.12': 278, '7.3': 316 }
-  exec.allowed.3: { '5.10': 1111, '6.1': 1107, '6.12': 872, '7.3': 955 }
-  exec.denied.3: { '5.10': 2826, '6.1': 2285, '6.12': 1896, '7.3': 1926 }
-  exec.allowed.8: { '5.10': 1480, '6.1': 1473, '6.12': 1229, '7.3': 1308 }
-  exec.untracked: { '5.10': 133, '6.1': 183, '6.12': 164, '7.3': 194 }
-  exec.monitored_repeat.3: { '5.10': 2817, '6.1': 2276, '6.12': 1879, '7.3': 1918 }
-  exec.drift.3: { '5.10': 1229, '6.1': 1249, '6.12': 922, '7.3': 1005 }
+  exec.image_files.3: { '5.10': 318, '6.1': 402, '6.12': 278, '7.3': 319 }
+  exec.allowed.3: { '5.10': 1115, '6.1': 1119, '6.12': 879, '7.3': 955 }
+  # A denial takes about 550 more than a repeated report, because it reads the caller's name to choose the error.
+  exec.denied.3: { '5.10': 3397, '6.1': 2835, '6.12': 2426, '7.3': 2517 }
+  exec.allowed.8: { '5.10': 1484, '6.1': 1485, '6.12': 1236, '7.3': 1308 }
+  exec.untracked: { '5.10': 139, '6.1': 207, '6.12': 170, '7.3': 200 }
+  exec.monitored_repeat.3: { '5.10': 2832, '6.1': 2300, '6.12': 1871, '7.3': 1932 }
+  exec.drift.3: { '5.10': 1227, '6.1': 1241, '6.12': 927, '7.3': 1003 }
   # `one` and `two` count the pattern's wildcards. `among_1000` matches one of 1,000 patterns.
-  exec.pattern.one.3: { '5.10': 1886, '6.1': 1828, '6.12': 1589, '7.3': 1653 }
-  exec.pattern.one.8: { '5.10': 2614, '6.1': 2494, '6.12': 2239, '7.3': 2298 }
-  exec.pattern.two.3: { '5.10': 1971, '6.1': 1920, '6.12': 1683, '7.3': 1747 }
-  exec.pattern.two.8: { '5.10': 2705, '6.1': 2599, '6.12': 2348, '7.3': 2417 }
-  exec.pattern.among_1000.3: { '5.10': 1886, '6.1': 1828, '6.12': 1589, '7.3': 1653 }
-  exec.pattern.among_1000.8: { '5.10': 2614, '6.1': 2494, '6.12': 2239, '7.3': 2298 }
-  exec.conditions.allowed: { '5.10': 1200, '6.1': 1192, '6.12': 969, '7.3': 1042 }
-  exec.conditions.script: { '5.10': 5576, '6.1': 2506, '6.12': 1943, '7.3': 2016 }
-  exec.conditions.probe: { '5.10': 4642, '6.1': 3529, '6.12': 3137, '7.3': 3217 }
-  exec.conditions.allowed.strict: { '5.10': 1803, '6.1': 1579, '6.12': 1118, '7.3': 1188 }
-  exec.conditions.script.strict: { '5.10': 6375, '6.1': 2830, '6.12': 2103, '7.3': 2172 }
-  exec.conditions.probe.strict: { '5.10': 4764, '6.1': 3675, '6.12': 3191, '7.3': 3271 }
-  exec.shell_text: { '5.10': 42542, '6.1': 32828, '6.12': 29776, '7.3': 29254 }
-  exec.shell_text.strict: { '5.10': 46233, '6.1': 34273, '6.12': 30850, '7.3': 30330 }
-  exec.shell_text.wide: { '5.10': 46384, '6.1': 36670, '6.12': 33618, '7.3': 33096 }
-  exec.policies_2.image_files: { '5.10': 373, '6.1': 457, '6.12': 336, '7.3': 374 }
-  exec.policies_3.image_files: { '5.10': 432, '6.1': 516, '6.12': 394, '7.3': 433 }
-  exec.policies_2.listed_and_image_files: { '5.10': 1305, '6.1': 1325, '6.12': 998, '7.3': 1081 }
-  exec.policies_3.listed_and_image_files: { '5.10': 1370, '6.1': 1390, '6.12': 1074, '7.3': 1146 }
-  exec.policies_2.listed: { '5.10': 1776, '6.1': 1607, '6.12': 1260, '7.3': 1335 }
-  exec.policies_3.listed: { '5.10': 2311, '6.1': 1953, '6.12': 1598, '7.3': 1653 }
-  exec.policies_2.listed_and_denied: { '5.10': 1631, '6.1': 1653, '6.12': 1326, '7.3': 1382 }
-  exec.policies_3.listed_and_denied: { '5.10': 2022, '6.1': 2046, '6.12': 1730, '7.3': 1748 }
-  exec.init_file.3: { '6.12': 4225 }
-  exec.shells.3: { '6.12': 1062 }
+  exec.pattern.one.3: { '5.10': 1902, '6.1': 1852, '6.12': 1596, '7.3': 1665 }
+  exec.pattern.one.8: { '5.10': 2630, '6.1': 2518, '6.12': 2246, '7.3': 2310 }
+  exec.pattern.two.3: { '5.10': 1987, '6.1': 1944, '6.12': 1690, '7.3': 1759 }
+  exec.pattern.two.8: { '5.10': 2721, '6.1': 2623, '6.12': 2355, '7.3': 2419 }
+  exec.pattern.among_1000.3: { '5.10': 1902, '6.1': 1852, '6.12': 1596, '7.3': 1665 }
+  exec.pattern.among_1000.8: { '5.10': 2630, '6.1': 2518, '6.12': 2246, '7.3': 2310 }
+  exec.conditions.allowed: { '5.10': 1214, '6.1': 1214, '6.12': 976, '7.3': 1052 }
+  exec.conditions.script: { '5.10': 5599, '6.1': 2537, '6.12': 1950, '7.3': 2035 }
+  exec.conditions.probe: { '5.10': 4661, '6.1': 3556, '6.12': 3144, '7.3': 3232 }
+  exec.conditions.allowed.strict: { '5.10': 1813, '6.1': 1583, '6.12': 1123, '7.3': 1198 }
+  exec.conditions.script.strict: { '5.10': 6393, '6.1': 2842, '6.12': 2108, '7.3': 2190 }
+  exec.conditions.probe.strict: { '5.10': 4777, '6.1': 3682, '6.12': 3196, '7.3': 3284 }
+  exec.shell_text: { '5.10': 42536, '6.1': 32827, '6.12': 29781, '7.3': 29259 }
+  exec.shell_text.strict: { '5.10': 46227, '6.1': 34272, '6.12': 30855, '7.3': 30335 }
+  exec.shell_text.wide: { '5.10': 46378, '6.1': 36669, '6.12': 33623, '7.3': 33101 }
+  exec.policies_2.image_files: { '5.10': 376, '6.1': 460, '6.12': 336, '7.3': 377 }
+  exec.policies_3.image_files: { '5.10': 434, '6.1': 518, '6.12': 394, '7.3': 435 }
+  exec.policies_2.listed_and_image_files: { '5.10': 1306, '6.1': 1319, '6.12': 1005, '7.3': 1081 }
+  exec.policies_3.listed_and_image_files: { '5.10': 1381, '6.1': 1395, '6.12': 1081, '7.3': 1157 }
+  exec.policies_2.listed: { '5.10': 1779, '6.1': 1600, '6.12': 1265, '7.3': 1334 }
+  exec.policies_3.listed: { '5.10': 2329, '6.1': 1959, '6.12': 1603, '7.3': 1665 }
+  exec.policies_2.listed_and_denied: { '5.10': 1653, '6.1': 1667, '6.12': 1337, '7.3': 1402 }
+  exec.policies_3.listed_and_denied: { '5.10': 2075, '6.1': 2091, '6.12': 1737, '7.3': 1799 }
+  exec.init_file.3: { '6.12': 4224 }
+  exec.shells.3: { '6.12': 1067 }
   exec.policies_4.image_files: { '6.12': 453 }
-  exec.policies_4.listed: { '6.12': 1924 }
+  exec.policies_4.listed: { '6.12': 1930 }
 
 npm test -- hardened:
-  blinded.exec.image_files.3: 422 # 52 % more than without hardening
-  blinded.exec.allowed.3: 1188 # 36 % more
-  blinded.exec.denied.3: 2666 # 40 % more
+  blinded.exec.image_files.3: 424 # 53 % more than without hardening
+  blinded.exec.allowed.3: 1195 # 36 % more
+  blinded.exec.denied.3: 3228 # 33 % more
 
 # `exec` and `script` measure the interpreter hook for a program and for a script. `executable` is an executable
 # mapping, and `other` is any other mapping. `mprotect` makes a file executable, and `open` opens a file for reading.
@@ -114,24 +115,24 @@ npm run bench -- rss:
   rss.policies_10000_mib: 150
 
 npm run bench -- agent:
-  agent.edit_to_enforced_p50_ms: 11
-  agent.edit_to_enforced_p99_ms: 17
-  agent.nri_start_p50_ms: 0.8
-  agent.nri_start_p99_ms: 6.1
-  agent.nri_start_p99_ratio: 3.1
+  agent.edit_to_enforced_p50_ms: 7
+  agent.edit_to_enforced_p99_ms: 12
+  agent.nri_start_p50_ms: 1.3
+  agent.nri_start_p99_ms: 8.0
+  agent.nri_start_p99_ratio: 3.4
   agent.requests_per_minute_idle: 0
-  agent.requests_per_minute_learning: 135 # Runs had 126 to 135 requests, of which 27 wrote Events.
-  agent.cpu_learning_millicores: 450
-  agent.rss_idle_mib: 76
-  agent.cgroup_idle_mib: 89
-  agent.rss_1000_policies_mib: 109
-  agent.cgroup_1000_policies_mib: 118
-  agent.rss_10000_policies_mib: 87
-  agent.cgroup_10000_policies_mib: 139
-  agent.ready_10000_policies_s: 0.9
-  agent.journal_records_per_second: 105931
-  agent.journal_recover_1m_s: 7.0
-  agent.journal_recover_ratio: 1.9
+  agent.requests_per_minute_learning: 123 # Runs had 123 to 135 requests, of which 27 wrote Events.
+  agent.cpu_learning_millicores: 395
+  agent.rss_idle_mib: 84
+  agent.cgroup_idle_mib: 96
+  agent.rss_1000_policies_mib: 124
+  agent.cgroup_1000_policies_mib: 150
+  agent.rss_10000_policies_mib: 116
+  agent.cgroup_10000_policies_mib: 172
+  agent.ready_10000_policies_s: 0.8
+  agent.journal_records_per_second: 129238
+  agent.journal_recover_1m_s: 6.2
+  agent.journal_recover_ratio: 2.0
 
 npm run bench -- hold:
   hold.agent_ms: 84
