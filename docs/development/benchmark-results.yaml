@@ -22,7 +22,8 @@ npm run bench -- node:
 npm run bench -- exec:
   exec.image_files.3: { '5.10': 318, '6.1': 402, '6.12': 278, '7.3': 319 }
   exec.allowed.3: { '5.10': 1115, '6.1': 1119, '6.12': 879, '7.3': 955 }
-  # A denial takes about 550 more than a repeated report, because it reads the caller's name to choose the error.
+  # A denied exec takes about 550 instructions more than a repeated violation in monitor mode, because the eBPF program
+  # reads the name of the calling program to choose the error.
   exec.denied.3: { '5.10': 3397, '6.1': 2835, '6.12': 2426, '7.3': 2517 }
   exec.allowed.8: { '5.10': 1484, '6.1': 1485, '6.12': 1236, '7.3': 1308 }
   exec.untracked: { '5.10': 139, '6.1': 207, '6.12': 170, '7.3': 200 }
