@@ -45,7 +45,7 @@ const READING: Readonly<Record<string, readonly string[]>> = {
   export: ['-A'],
   status: ['', '--pods'],
   workloads: ['', '-o json'],
-  doctor: ['--rollback-to 0.10.0'],
+  doctor: ['--rollback-to 0.11.0'],
   'policy list': [''],
   'policy show': ['POLICY'],
   'policy show protection': [''],

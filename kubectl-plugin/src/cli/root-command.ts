@@ -259,7 +259,7 @@ export const ROOT: CommandSpec = {
         ['doctor', 'Check the installation and all bound workloads'],
         ['doctor -o wide', 'Also show whether pods can start before the agent of a new or rebooted node'],
         ['doctor --nodes', 'Check the nodes before the installation'],
-        ['doctor --rollback-to 0.10.0', 'Check the policies before you roll back to version 0.10.0'],
+        ['doctor --rollback-to 0.11.0', 'Check the policies before you roll back to version 0.11.0'],
       ],
       load: async () => (await import('../commands/doctor.ts')).doctor,
     },

@@ -13,12 +13,12 @@ const toNeed = (version: string, field: string): string =>
   `The object needs ${version} for ${field}. Remove these settings before the rollback:`;
 
 it('knows the last release and this version', () => {
-  expect(fieldsAfter('v0.10.0')).toEqual(fieldsAfter('0.10.0'));
+  expect(fieldsAfter('v0.11.0')).toEqual(fieldsAfter('0.11.0'));
   expect(fieldsAfter(PRODUCT_VERSION)).toEqual([]);
 });
 
-it.each(['0.9.2', '0.1'])('refuses the version %s', (version) => {
-  expect(() => fieldsAfter(version)).toThrow(`to version "${version}", expected one of 0.10.0, `);
+it.each(['0.10.0', '0.1'])('refuses the version %s', (version) => {
+  expect(() => fieldsAfter(version)).toThrow(`to version "${version}", expected one of 0.11.0, `);
 });
 
 it.each<[Omit<NewField, keyof typeof KIND>, object, string | undefined]>([

@@ -436,6 +436,6 @@ describe('a generated certificate', () => {
 
 it('finds nothing against a rollback to the last release, and refuses an earlier release', async () => {
   const rollback = async (version: string) => await shell.plugin(`doctor --rollback-to ${version}`);
-  expect(await rollback('0.10.0')).toMatchObject({ code: 0, stdout: 'No problems found.\n' });
+  expect(await rollback('0.11.0')).toMatchObject({ code: 0, stdout: 'No problems found.\n' });
   expect((await rollback('0.9.1')).code).toBe(2);
 });

@@ -17,17 +17,7 @@ export interface BreakingChange {
 
 export const BREAKING_CHANGES: readonly BreakingChange[] = [
   {
-    step: 'If you install tools in debug containers, put those tools into the debug image',
-    lines: /promote deploy-cart --(?:deny-drift|restrict)/,
-    differences: /default-rules/,
-  },
-  {
-    step: 'Before a rollback, run `doctor --rollback-to 0.10.0`',
-    lines: /--rollback-to 0\.9\.2/,
-  },
-  {
-    step: "A switch of a namespace's policy to monitor mode adds the annotation `evidence-enforced` to the policy",
-    lines: /unprotect namespace shop --mode monitor/,
-    differences: /^newly writes .*evidence-enforced/,
+    step: 'Before a rollback, run `doctor --rollback-to 0.11.0`',
+    lines: /--rollback-to 0\.10\.0/,
   },
 ];
