@@ -10,16 +10,18 @@ import { policyStatusOf } from '../cluster/objects.ts';
 import { findPolicies, inNamespaceOf } from '../cluster/policy-lookup.ts';
 import { isNamespaceOperand, namespaceName, policyName, proposalName } from '../cluster/resource-names.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
-import { requestAddition, requestChanges, requestRemedies } from '../plans/rules/policy-entries.ts';
+import { requestRemedies } from '../plans/rules/violation-requests.ts';
 import { parseEntries, planProposalEdit, planPruning } from '../plans/proposals/proposal-entries.ts';
-import { planClusterRecording } from '../plans/protect/recording.ts';
-import { planRuleUpdate, type RuleUpdate } from '../plans/rules/rule-update.ts';
+import { planClusterRecording } from '../plans/rules/recording.ts';
+import { planRuleUpdate } from '../plans/rules/rule-update.ts';
 import { planBulkAllow } from '../plans/rules/bulk-allow.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
 import { parseEnd, toTimestamp } from '../base/duration.ts';
 import { resolveWorkloadOption } from '../model/workload-names.ts';
 import { parseChosenCommands, planChosenCommands } from '../plans/proposals/proposal-commands.ts';
+import type { RuleUpdate } from '../plans/rules/rule-edit.ts';
+import { requestAddition, requestChanges } from '../plans/rules/path-requests.ts';
 
 /**
  * The boolean options that cannot be used when `policy allow --from-violations` acts on a whole namespace or cluster.

@@ -38,7 +38,7 @@ import {
   isSelected,
   manual,
   type WorkloadStep,
-} from '../plans/protect/workload-steps.ts';
+} from '../plans/steps/workload-steps.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { WorkloadDetails } from '../model/workload-rows.ts';
 import {

@@ -17,7 +17,7 @@ import { namespaceName, policyName, selectorOf } from '../cluster/resource-names
 import { parseOutputFormat, printObjects } from '../output/print.ts';
 import { createWriteCommand, PROTECTING } from '../plans/apply-plan.ts';
 import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
-import { IMAGE_POLICY } from '../plans/protect/namespace-policy.ts';
+import { IMAGE_POLICY } from '../plans/policies/namespace-policy.ts';
 import { planNamespaceProtection } from '../plans/protect/namespace-protection.ts';
 import { planClusterProtection } from '../plans/protect/protection.ts';
 import type { Protection } from '../plans/protect/protection-writes.ts';

@@ -14,7 +14,7 @@ import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/clus
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { withOnlyRequestedPauses } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import { describeEnd } from '../base/duration.ts';
-import { clusterWords } from '../plans/protect/namespace-policy.ts';
+import { clusterWords } from '../plans/policies/namespace-policy.ts';
 import { clusterPolicyOf, isNamespaced, isParsed, orError } from '../cluster/objects.ts';
 import { counted } from '../output/named.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';

@@ -15,6 +15,7 @@ it.each([
   ['kubectl-plugin/src/commands/a.ts', '../advice/suspicion.ts', 'ask advice/adviser.ts'],
   ['kubectl-plugin/src/commands/a.ts', '@runtime-enforcer/api/advice/remedy', 'ask advice/adviser.ts'],
   ['lib/api/src/base/a.test.ts', '@runtime-enforcer/agent/base/a', 'move the test into that program'],
+  ['kubectl-plugin/src/plans/rules/a.ts', '../protect/a.ts', 'plans/protect is not below plans/rules'],
   ['agent/src/other/a.ts', '../base/a.ts', 'add other to the layers'],
 ])('rejects that %s imports %s', (file, target, why) => {
   expect(problemsOf(file, target)).toEqual([expect.stringContaining(why), expect.stringContaining(why)]);

@@ -1,6 +1,6 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
-import { IMAGE_POLICY, IMAGE_SETTINGS } from '../../../kubectl-plugin/src/plans/protect/namespace-policy.ts';
+import { IMAGE_POLICY, IMAGE_SETTINGS } from '../../../kubectl-plugin/src/plans/policies/namespace-policy.ts';
 import type { MemoryCluster } from './cluster.ts';
 
 /**

@@ -5,7 +5,7 @@ import { GateReports } from '@runtime-enforcer/agent/cluster/gate-reports';
 import type { PodNotices } from '@runtime-enforcer/agent/cluster/pod-notices';
 import { GateFiles } from '@runtime-enforcer/agent/gate/gate-files';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { isPaused } from '@runtime-enforcer/kubectl-plugin/plans/protect/privileged-refusal';
+import { isPaused } from '@runtime-enforcer/kubectl-plugin/plans/policies/enforced-mark';
 import { readIdentityFile } from '@runtime-enforcer/agent/cluster/identity-file';
 import { createImplicitPolicyStore } from '@runtime-enforcer/agent/cluster/implicit-policy-store';
 import { readInitRunFile } from '@runtime-enforcer/agent/cluster/init-run-file';

@@ -5,7 +5,7 @@ import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
-import { IMAGE_SETTINGS } from '@runtime-enforcer/kubectl-plugin/plans/protect/namespace-policy';
+import { IMAGE_SETTINGS } from '@runtime-enforcer/kubectl-plugin/plans/policies/namespace-policy';
 import { PROGRAMS } from '../../harness/kernel/guest-files.ts';
 import { createPlace, type Place } from './bound-place.ts';
 import { NO_POLICY, runInContainer, toLearnedPolicy, withPolicy } from './container-runs.ts';

@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } fro
 import { after, before, describe, it } from 'node:test';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { policyWith, rulesIn } from '@runtime-enforcer/api/testing/rules-example';
-import { IMAGE_SETTINGS } from '@runtime-enforcer/kubectl-plugin/plans/protect/namespace-policy';
+import { IMAGE_SETTINGS } from '@runtime-enforcer/kubectl-plugin/plans/policies/namespace-policy';
 import { PROGRAMS } from '../../harness/kernel/guest-files.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { createPlace, type Place } from './bound-place.ts';

@@ -9,7 +9,7 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Connection } from '../../cluster/connection.ts';
 import { readNamespace } from '../../model/namespace-reader.ts';
-import { NEW_SETTINGS } from '../protect/init-files.ts';
+import { NEW_SETTINGS } from '../policies/init-files.ts';
 
 /**
  * Returns rules that allow the files of any image, as `protect cluster` does. They also allow the written files that the

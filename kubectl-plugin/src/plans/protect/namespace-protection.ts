@@ -12,8 +12,8 @@ import type { Connection } from '../../cluster/connection.ts';
 import { objectAt, POLICIES, policyOf, withSpec } from '../../cluster/objects.ts';
 import { adding, editExceptions } from '../../rules/policy-exceptions.ts';
 import { editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
-import { describeImageSettings, NEW_SETTINGS } from './init-files.ts';
-import { createImagePolicy, IMAGE_POLICY, toAllPods } from './namespace-policy.ts';
+import { describeImageSettings, NEW_SETTINGS } from '../policies/init-files.ts';
+import { createImagePolicy, IMAGE_POLICY, toAllPods } from '../policies/namespace-policy.ts';
 import type { Plan } from '../plan.ts';
 import {
   type Answers,
@@ -29,12 +29,12 @@ import {
 import { recordsOf } from '../../evidence/links.ts';
 import { rulesSinceOf } from '../../evidence/observation.ts';
 import { planDraft } from './protection-plan.ts';
-import { toGradualEdit } from './gradual-protection.ts';
-import { RECORDING } from './recording.ts';
+import { toGradualEdit } from '../steps/gradual-protection.ts';
+import { RECORDING } from '../rules/recording.ts';
 import { awaitPolicy } from '../waits.ts';
 import type { Namespace } from '../../model/namespace.ts';
 import { EVERYTHING, readNamespace } from '../../model/namespace-reader.ts';
-import { isPaused, withMarkForPause, withoutEnforcedMark } from './privileged-refusal.ts';
+import { isPaused, withMarkForPause, withoutEnforcedMark } from '../policies/enforced-mark.ts';
 
 /** Builds the plan of `protect namespace`, which gives each named namespace a policy for all its pods. */
 export async function planNamespaceProtection(

@@ -13,7 +13,7 @@ import { listOf, type Pod, unchecked } from '../../base/kube-types.ts';
 import { indentLine } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { counted } from '../../output/named.ts';
-import { clusterWords } from './namespace-policy.ts';
+import { clusterWords } from '../policies/namespace-policy.ts';
 import type { Namespace } from '../../model/namespace.ts';
 
 /** A cluster that serves this API group is taken to be OpenShift. The Helm chart uses the same test. */

@@ -3,44 +3,14 @@
 // denied, and the node would have no network.
 import { isDeepStrictEqual } from 'node:util';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { plugin } from '../../base/command.ts';
 import { hasStarted } from '../../evidence/observation.ts';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { recordOf } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { exceptionsOf } from '../../forecast/observed-workloads.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
-import { clusterWords } from './namespace-policy.ts';
+import { clusterWords } from '../policies/namespace-policy.ts';
 import { isPrivileged, toExclusionCommand } from './platform-namespaces.ts';
-
-/**
- * The annotation of a policy for all pods whose present rules have already been enforced in its present namespaces.
- * After an emergency, the way back from monitor mode to protect mode must not be refused.
- */
-const ENFORCED_ANNOTATION = `${EVIDENCE_ANNOTATION}-enforced`;
-
-export function withEnforcedMark(object: KubeObject): KubeObject {
-  const annotations = { ...object.metadata.annotations, [ENFORCED_ANNOTATION]: 'true' };
-  return { ...object, metadata: { ...object.metadata, annotations } };
-}
-
-export function withoutEnforcedMark(object: KubeObject): KubeObject {
-  const { [ENFORCED_ANNOTATION]: mark, ...annotations } = object.metadata.annotations ?? {};
-  return mark === undefined ? object : { ...object, metadata: { ...object.metadata, annotations } };
-}
-
-/** Prepares a policy for a switch to monitor mode, by noting whether its rules have been enforced until now. */
-export function withMarkForPause(object: KubeObject): KubeObject {
-  return recordOf(object['spec'])['mode'] === 'protect' ? withEnforcedMark(object) : object;
-}
-
-/** Whether a policy is in monitor mode now, but has enforced its present rules before. */
-export function isPaused({ metadata, spec }: ClusterWorkloadPolicy | WorkloadPolicy): boolean {
-  return spec.mode === 'monitor' && metadata.annotations.has(ENFORCED_ANNOTATION);
-}
 
 export interface Enforcement {
   /** The cluster policy as it is stored, if it exists. */

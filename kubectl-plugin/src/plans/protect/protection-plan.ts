@@ -16,10 +16,10 @@ import type { Connection } from '../../cluster/connection.ts';
 import { withoutTracking } from '../../cluster/git-managers.ts';
 import { CLUSTER_POLICIES, POLICIES } from '../../cluster/objects.ts';
 import { named } from '../../output/named.ts';
-import { hasImageFiles } from './namespace-policy.ts';
+import { hasImageFiles } from '../policies/namespace-policy.ts';
 import { type Plan, saying, toWarnings, type Write } from '../plan.ts';
 import { findDenialHarm } from './denial-refusal.ts';
-import { reportGradualRun } from './gradual-protection.ts';
+import { reportGradualRun } from '../steps/gradual-protection.ts';
 import { previewSurvey, type Survey, surveyDraft } from './protection-survey.ts';
 import {
   type Answers,
@@ -30,7 +30,7 @@ import {
   reportPolicy,
 } from './protection-writes.ts';
 import { describeCounts } from './readiness-preview.ts';
-import { RECORDING_WARNING } from './recording.ts';
+import { RECORDING_WARNING } from '../rules/recording.ts';
 import { createWithRules, planRefusalForHelm, writeRules } from '../rules/stricter-rules.ts';
 import { suggestShellExceptions } from './shell-exceptions.ts';
 import { readFreshDraft } from './stale-statuses.ts';

@@ -13,10 +13,10 @@ import { anyPolicyOf, errorsOf, PROPOSALS } from '../../cluster/objects.ts';
 import { warnOfDenials } from '../../views/advice/denial-warning.ts';
 import { type Denial, forecast } from '../../forecast/forecast.ts';
 import { checkWorkloads, withoutUntilReady } from '../../forecast/workload-readiness.ts';
-import { suggestInitFiles } from './init-files.ts';
+import { suggestInitFiles } from '../policies/init-files.ts';
 import { CONTINUE, type Plan, toWarnings } from '../plan.ts';
 import { describeUnknownDenials } from '../denial-preview.ts';
-import { previewReach, type PreviewTarget } from './protection-preview.ts';
+import { previewReach, type PreviewTarget } from '../policies/protection-preview.ts';
 import {
   describeImageExceptions,
   findStillMonitored,
@@ -24,14 +24,14 @@ import {
   type ReadyAfter,
   toGradualRefusal,
   type StillMonitored,
-} from './gradual-protection.ts';
+} from '../steps/gradual-protection.ts';
 import type { Answers, Evidence, PolicyWrite, ProtectionDraft } from './protection-writes.ts';
 import { type PreviewedWorkload, previewReadiness } from './readiness-preview.ts';
-import { describeRecordings } from './recording.ts';
-import { previewRefusals } from './refusal-preview.ts';
+import { describeRecordings } from '../rules/recording.ts';
+import { previewRefusals } from '../rules/refusal-preview.ts';
 import { describeNextApply } from '../rules/stricter-rules.ts';
 import { previewFirstStarts } from './unseen-starts.ts';
-import { previewTasks } from './workload-tasks.ts';
+import { previewTasks } from '../steps/workload-tasks.ts';
 
 export interface Survey {
   /** The policies to write, including the exceptions that `--ready-after` adds or ends. */

@@ -13,8 +13,8 @@ import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { bulkAllowCommand } from '../../views/advice/violation-remedies.ts';
 import { reporting, type Wait, type Write } from '../plan.ts';
 import { describeUnknownDenials } from '../denial-preview.ts';
-import type { PreviewTarget } from './protection-preview.ts';
-import type { ReadyAfter, GradualRun } from './gradual-protection.ts';
+import type { PreviewTarget } from '../policies/protection-preview.ts';
+import type { ReadyAfter, GradualRun } from '../steps/gradual-protection.ts';
 import type { Namespace } from '../../model/namespace.ts';
 
 const PAST_TENSES = { create: 'created', update: 'updated', convert: 'converted' } as const;

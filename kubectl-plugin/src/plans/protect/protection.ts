@@ -51,18 +51,17 @@ import {
   withRulesOnTrial,
 } from '../../rules/cluster-trial.ts';
 import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
-import { describeImageSettings, INIT_FILES, INIT_FILES_EFFECT, NEW_SETTINGS } from './init-files.ts';
-import { clusterWords } from './namespace-policy.ts';
+import {
+  describeImageSettings,
+  INIT_FILES,
+  INIT_FILES_EFFECT,
+  NEW_SETTINGS,
+} from '../policies/init-files.ts';
+import { clusterWords } from '../policies/namespace-policy.ts';
 import { describeUntriedRules, toNamespaceWrite } from './namespace-protection.ts';
 import { type Plan, toWarnings } from '../plan.ts';
 import { formatSelector, previewPlatform } from './platform-namespaces.ts';
-import {
-  findPrivilegedHarm,
-  isPaused,
-  withEnforcedMark,
-  withMarkForPause,
-  withoutEnforcedMark,
-} from './privileged-refusal.ts';
+import { findPrivilegedHarm } from './privileged-refusal.ts';
 import {
   type Answers,
   describeShellRule,
@@ -77,12 +76,18 @@ import {
 import { rulesSinceOf } from '../../evidence/observation.ts';
 import { findLeftoverExceptions } from '../../model/deleted-namespaces.ts';
 import { planDraft } from './protection-plan.ts';
-import { toGradualEdit, toGradualRefusal } from './gradual-protection.ts';
-import { RECORDING } from './recording.ts';
+import { toGradualEdit, toGradualRefusal } from '../steps/gradual-protection.ts';
+import { RECORDING } from '../rules/recording.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import type { Namespace } from '../../model/namespace.ts';
 import { EVERYTHING, readNamespaces } from '../../model/namespace-reader.ts';
+import {
+  isPaused,
+  withEnforcedMark,
+  withMarkForPause,
+  withoutEnforcedMark,
+} from '../policies/enforced-mark.ts';
 
 /** Describes how `protect cluster` changes the rules of the cluster policy, and what it prints about that. */
 interface RuleEdit {

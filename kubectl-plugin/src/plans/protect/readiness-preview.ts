@@ -18,12 +18,12 @@ import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { hasBulkAllow } from '../../evidence/narrow-scope.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { groupsOf } from '../../base/groups.ts';
-import { clusterWords } from './namespace-policy.ts';
-import type { PreviewTarget } from './protection-preview.ts';
-import type { ReadyAfter, StillMonitored } from './gradual-protection.ts';
-import { adviseOnBulkAllow, ReadinessAdvice } from './readiness-advice.ts';
+import { clusterWords } from '../policies/namespace-policy.ts';
+import type { PreviewTarget } from '../policies/protection-preview.ts';
+import type { ReadyAfter, StillMonitored } from '../steps/gradual-protection.ts';
+import { adviseOnBulkAllow, ReadinessAdvice } from '../steps/readiness-advice.ts';
 import { type AdvisedStep, describeStep, type StepContext } from '../steps/waiting-advice.ts';
-import { findFirstCommand, findAllowCommand, type TaskContext } from './workload-tasks.ts';
+import { findFirstCommand, findAllowCommand, type TaskContext } from '../steps/workload-tasks.ts';
 import { findUnlistable, findUnlistableCredential, rulesFor } from '../../advice/present-advice.ts';
 
 /**

@@ -21,7 +21,7 @@ import { workloadKeyOf } from '../../model/workload-rows.ts';
 import { detachShellCommands } from '../../rules/only-container.ts';
 import { namespacedExceptions } from '../../rules/policy-exceptions.ts';
 import type { Plan } from '../plan.ts';
-import type { PreviewTarget } from './protection-preview.ts';
+import type { PreviewTarget } from '../policies/protection-preview.ts';
 import { adviseOnRecording } from '../../views/advice/next-steps.ts';
 import { describeCovered, describeSuggestions } from '../../views/advice/shell-suggestions.ts';
 import { settingsCommand } from '../../views/advice/violation-remedies.ts';

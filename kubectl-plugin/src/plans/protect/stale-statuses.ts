@@ -9,8 +9,8 @@ import { poll } from '../../base/poll.ts';
 import { anyPolicyOf } from '../../cluster/objects.ts';
 import { hasWiderRules } from '../../forecast/workload-readiness.ts';
 import { type Plan, toWarnings } from '../plan.ts';
-import type { PreviewTarget } from './protection-preview.ts';
-import { toGradualRefusal } from './gradual-protection.ts';
+import type { PreviewTarget } from '../policies/protection-preview.ts';
+import { toGradualRefusal } from '../steps/gradual-protection.ts';
 import type { ProtectionDraft } from './protection-writes.ts';
 import { type Connection, withNewReader } from '../../cluster/connection.ts';
 

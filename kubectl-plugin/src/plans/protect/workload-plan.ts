@@ -36,7 +36,7 @@ import { forecastSwitch } from '../../forecast/forecast.ts';
 import type { Namespace } from '../../model/namespace.ts';
 import { warnOfDenials, warnOfUnlistable } from '../../views/advice/denial-warning.ts';
 import { warnOfGaps } from '../denial-preview.ts';
-import { describeRecordings } from './recording.ts';
+import { describeRecordings } from '../rules/recording.ts';
 import { writeRules } from '../rules/stricter-rules.ts';
 import { awaitPods } from '../rollout-wait.ts';
 import { ALL_PODS_STOP } from '../../model/rollout-progress.ts';
@@ -52,7 +52,7 @@ import {
   podSpecOf,
   type WorkloadStep,
   type StepAction,
-} from './workload-steps.ts';
+} from '../steps/workload-steps.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { EVERYTHING, readNamespaces } from '../../model/namespace-reader.ts';
 

@@ -53,7 +53,7 @@ import { describeReach, warnOfLeftCommands } from '../../views/exceptions/left-c
 import { settingsCommand } from '../../views/advice/violation-remedies.ts';
 import { mayBeAttack, nameWorkload } from '../../views/advice/violation-summary.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
-import { toIdCommand } from './policy-entries.ts';
+import { toIdCommand } from './violation-requests.ts';
 import { awaitClusterPolicy, awaitPolicy } from '../waits.ts';
 import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
 import { adviseNow } from '../../advice/present-advice.ts';

@@ -24,15 +24,15 @@ import { toExceptionChange } from '../../rules/policy-exceptions.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { type Plan, reporting, saying, type Write } from '../plan.ts';
 import { describeUnknownDenials, warnOfChanges } from '../denial-preview.ts';
-import { clusterWords } from '../protect/namespace-policy.ts';
-import { withMarkForPause } from '../protect/privileged-refusal.ts';
-import { describeRecordings } from '../protect/recording.ts';
-import { previewRefusalsOf } from '../protect/refusal-preview.ts';
+import { clusterWords } from '../policies/namespace-policy.ts';
+import { describeRecordings } from './recording.ts';
+import { previewRefusalsOf } from './refusal-preview.ts';
 import { findEntrypointHarm } from './entrypoint-refusal.ts';
 import { findRemainingMonitor } from './remaining-monitor.ts';
 import { readRuleSource, toChangedPolicy } from './rule-source.ts';
 import { awaitPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
+import { withMarkForPause } from '../policies/enforced-mark.ts';
 
 /** Returns a plan to set the mode of a policy, or of one of its containers. */
 export async function planMode(

@@ -16,7 +16,6 @@ import { isClusterPause } from '@runtime-enforcer/api/resources/temporary-except
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreApiError } from '@runtime-enforcer/kube/api-error';
-import { findMonitorEnd } from '../unprotect/temporary-monitor.ts';
 import { type Command, plugin } from '../../base/command.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeEnd } from '../../base/duration.ts';
@@ -26,10 +25,13 @@ import { joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { fetchCheckedContainers, findCovered } from '../../model/exception-coverage.ts';
 import { readOrigins } from '../../model/namespace-reader.ts';
 import type { Shortfall } from '../plan.ts';
-import { clusterWords } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../policies/namespace-policy.ts';
 import { toProtectCommand } from '../steps/step.ts';
 import type { ChangedPolicy } from './exception-notes.ts';
 import type { RuleSource } from './rule-source.ts';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { monitorCommand } from '../../views/advice/release-steps.ts';
+import { policyOperand } from '../../views/advice/violation-remedies.ts';
 
 const WHOLE_POLICY =
   'The whole policy is in monitor mode. To protect only the selected containers, add an exception with "mode: protect" to spec.exceptions. To switch all workloads of the policy to protect mode:';
@@ -146,4 +148,15 @@ function findEndingCommand(policy: WorkloadPolicy, exception: PolicyException): 
   if (until !== undefined)
     return isTemporaryMonitor(exception) ? findMonitorEnd(policy, exception) : undefined;
   return (workload ?? image) === undefined ? undefined : toProtectCommand(policy, exception);
+}
+
+/** Returns the command that ends a temporary monitor mode. There is none for a single container or image. */
+export function findMonitorEnd(
+  policy: WorkloadPolicy,
+  { namespace, workload, container, image }: PolicyException,
+): Command | undefined {
+  if ((container ?? image) !== undefined) return undefined;
+  if (namespace === undefined) return plugin`unprotect ${clusterWords(managerOf(policy) ?? '')} --for 0`;
+  if (workload === undefined) return plugin`unprotect namespace ${namespace} --for 0`;
+  return monitorCommand(policyOperand(policy), namespace, workload, '0');
 }

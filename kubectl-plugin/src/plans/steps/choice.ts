@@ -6,13 +6,7 @@ import { findNeededRestart, toWaitingFacts } from './waiting-choice.ts';
 import { restartOf } from '../../model/restart.ts';
 import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
 import { assumedStateOf, type WorkloadDetails } from '../../model/workload-rows.ts';
-import {
-  findBinding,
-  findCauseStep,
-  findGitStep,
-  findMissedPods,
-  findStep,
-} from '../protect/workload-steps.ts';
+import { findBinding, findCauseStep, findGitStep, findMissedPods, findStep } from './workload-steps.ts';
 import { type Step, USUAL_READY_AFTER } from './step.ts';
 
 interface ChoiceFacts {

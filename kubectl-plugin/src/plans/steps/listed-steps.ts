@@ -16,7 +16,7 @@ import {
   workloadOfViolation,
 } from '../../model/workload-rows.ts';
 import { type AdvisedStep, findWaitingSteps } from './waiting-advice.ts';
-import { isSelected } from '../protect/workload-steps.ts';
+import { isSelected } from './workload-steps.ts';
 import { toPrintedMessage } from '../../output/paragraphs.ts';
 import type { WaitingStep } from './waiting-choice.ts';
 import { toWorkloadKey } from '../../model/workload.ts';

@@ -6,7 +6,7 @@ import { statusErrorOf } from '../../cluster/objects.ts';
 import { describeFile } from '../../forecast/denial-causes.ts';
 import { type Denial, forecast, forecastSwitch } from '../../forecast/forecast.ts';
 import type { WorkloadDetails } from '../../model/workload-rows.ts';
-import { findMissedPods } from '../protect/workload-steps.ts';
+import { findMissedPods } from './workload-steps.ts';
 import type { Step } from './step.ts';
 import type { Namespace } from '../../model/namespace.ts';
 

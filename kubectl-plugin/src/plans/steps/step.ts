@@ -8,7 +8,7 @@ import { type Command, plugin } from '../../base/command.ts';
 import type { Message } from '../../base/line.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { policyOperand } from '../../views/advice/violation-remedies.ts';
-import type { ReadyAfter } from '../protect/gradual-protection.ts';
+import type { ReadyAfter } from './gradual-protection.ts';
 import type { WorkloadRow } from '../../model/workload-row.ts';
 import { findBindingStep, toExportCommand } from './binding-step.ts';
 import type { Restart } from '../../model/restart.ts';

@@ -12,8 +12,8 @@ import { formatArguments } from '../../base/shell-word.ts';
 import type { NamedReadiness } from '../../forecast/listed-readiness.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { listCommands, listProtectCommands, type ProtectCause, USUAL_READY_AFTER } from './step.ts';
-import { planGradualRun, type ReadyAfter, type StillMonitored } from '../protect/gradual-protection.ts';
-import { ReadinessAdvice } from '../protect/readiness-advice.ts';
+import { planGradualRun, type ReadyAfter, type StillMonitored } from './gradual-protection.ts';
+import { ReadinessAdvice } from './readiness-advice.ts';
 import type { Namespace } from '../../model/namespace.ts';
 
 const MINUTE_MS = 60_000;

@@ -10,7 +10,7 @@ import { isFinished } from '../../base/kube-types.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { type Restart, restartOf } from '../../model/restart.ts';
-import type { ReadyAfter } from '../protect/gradual-protection.ts';
+import type { ReadyAfter } from './gradual-protection.ts';
 import type { ProtectCause, Step } from './step.ts';
 
 /**

@@ -9,7 +9,7 @@ import { PluginError } from '../../base/plugin-error.ts';
 import { GUARD_BINDINGS, isControllerDown, PRODUCT_SELECTOR } from '../../cluster/components.ts';
 import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
 import type { Plan, PlanStep } from '../plan.ts';
-import { clusterWords } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../policies/namespace-policy.ts';
 import { FOR_AN_HOUR } from './remaining-denials.ts';
 
 const GUARD_SUFFIX = '-managed-policy';

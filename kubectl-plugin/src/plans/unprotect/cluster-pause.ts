@@ -27,7 +27,7 @@ import { toTemporaryChange } from '../../rules/policy-exceptions.ts';
 import { type PolicyChange, warnOfChanges } from '../denial-preview.ts';
 import { type Plan, reporting, saying, type Wait, type Write } from '../plan.ts';
 import { toCopyChange, toUpdatedCopy } from '../policy-copies.ts';
-import { clusterWords } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../policies/namespace-policy.ts';
 import { awaitClusterPolicy, UNDONE_REMEDY } from '../waits.ts';
 import { isControllerDown } from '../../cluster/components.ts';
 import { listCopies } from '../../cluster/policy-lookup.ts';

@@ -27,14 +27,14 @@ import { failWithManualSwitch } from './break-glass.ts';
 import { describeLost, findLost, findLostCopies } from '../rules/lost-violations.ts';
 import { CONTINUE, type Plan, type Progress, reporting, saying, type PlanStep } from '../plan.ts';
 import { reportMode } from '../rules/policy-mode.ts';
-import { clusterWords } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../policies/namespace-policy.ts';
 import { awaitClusterPolicy, createControllerTimeout } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { toUpdatedCopy } from '../policy-copies.ts';
 import { findRemainingDenials } from './remaining-denials.ts';
-import { withMarkForPause } from '../protect/privileged-refusal.ts';
 import type { ClusterReader } from '../../cluster/cluster-reader.ts';
 import { listCopies, listPolicies } from '../../cluster/policy-lookup.ts';
+import { withMarkForPause } from '../policies/enforced-mark.ts';
 
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
 const CONFIRMATION_MS = 30_000;

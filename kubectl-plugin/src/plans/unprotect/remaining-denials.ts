@@ -14,7 +14,7 @@ import { listPolicies } from '../../cluster/policy-lookup.ts';
 import { named, shortList } from '../../output/named.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import type { Shortfall } from '../plan.ts';
-import { clusterWords } from '../protect/namespace-policy.ts';
+import { clusterWords } from '../policies/namespace-policy.ts';
 import { findMissingCopies } from './missing-copies.ts';
 import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
 

@@ -17,7 +17,7 @@ import { UsageError } from '@runtime-enforcer/api/base/errors';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { type Command, plugin } from '../../base/command.ts';
+import { plugin } from '../../base/command.ts';
 import { prose, type Prose } from '../../base/prose.ts';
 import { describeEnd, parseEnd, toTimestamp } from '../../base/duration.ts';
 import { PluginError } from '../../base/plugin-error.ts';
@@ -38,7 +38,6 @@ import {
 import { toTemporaryChange } from '../../rules/policy-exceptions.ts';
 import { describeUserRole } from '../../base/error-text.ts';
 import { toCopyChange } from '../policy-copies.ts';
-import { clusterWords } from '../protect/namespace-policy.ts';
 import { isControllerDown } from '../../cluster/components.ts';
 import { findMissingCopies, isMissingCopy } from './missing-copies.ts';
 import { requestPause, type SentRequest } from './pause-request.ts';
@@ -59,8 +58,7 @@ import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { requestedPausesOf } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
 import { type PolicyChange, warnOfChanges } from '../denial-preview.ts';
-import { monitorCommand } from '../../views/advice/release-steps.ts';
-import { policyOperand } from '../../views/advice/violation-remedies.ts';
+import { findMonitorEnd } from '../rules/remaining-monitor.ts';
 
 /**
  * The start, the end and the reason of a temporary monitor mode. If `until` is missing, the value is a request to end
@@ -325,17 +323,6 @@ function describeOther(
   const text = `${describeScope(other)} stays in monitor mode until ${until}`;
   const command = findMonitorEnd(policy, other);
   return command === undefined ? text : prose`${text}. To end that now: ${command}`;
-}
-
-/** Returns the command that ends a temporary monitor mode. There is none for a single container or image. */
-export function findMonitorEnd(
-  policy: WorkloadPolicy,
-  { namespace, workload, container, image }: PolicyException,
-): Command | undefined {
-  if ((container ?? image) !== undefined) return undefined;
-  if (namespace === undefined) return plugin`unprotect ${clusterWords(managerOf(policy) ?? '')} --for 0`;
-  if (workload === undefined) return plugin`unprotect namespace ${namespace} --for 0`;
-  return monitorCommand(policyOperand(policy), namespace, workload, '0');
 }
 
 /**

@@ -25,7 +25,7 @@ import { listPolicies } from '../../cluster/policy-lookup.ts';
 import { named } from '../../output/named.ts';
 import { readNamespace } from '../../model/namespace-reader.ts';
 import { describeLost, findLost } from '../rules/lost-violations.ts';
-import { clusterWords, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
+import { clusterWords, IMAGE_POLICY, NAMESPACE_POLICY } from '../policies/namespace-policy.ts';
 import { CONTINUE, type Plan, reporting, saying, type PlanStep, tryingAll, type Write } from '../plan.ts';
 import { planMode } from '../rules/policy-mode.ts';
 import { awaitPolicy } from '../waits.ts';

@@ -19,10 +19,10 @@ import { parseWorkload } from '../../cluster/workloads.ts';
 import { planAcknowledgements, selectViolations } from '../../plans/rules/acknowledgement.ts';
 import { applyPlan, PROTECTING } from '../../plans/apply-plan.ts';
 import { planBinding } from '../../plans/protect/binding.ts';
-import { IMAGE_POLICY } from '../../plans/protect/namespace-policy.ts';
+import { IMAGE_POLICY } from '../../plans/policies/namespace-policy.ts';
 import { planTemporaryMonitor, withMissingCopies } from '../../plans/unprotect/temporary-monitor.ts';
 import { type Plan, saying, toWarnings } from '../../plans/plan.ts';
-import { requestChanges, requestRemedies } from '../../plans/rules/policy-entries.ts';
+import { requestRemedies } from '../../plans/rules/violation-requests.ts';
 import { planMode } from '../../plans/rules/policy-mode.ts';
 import { planPromotion } from '../../plans/proposals/promotion.ts';
 import { parseEntries, planProposalEdit } from '../../plans/proposals/proposal-entries.ts';
@@ -39,7 +39,7 @@ import {
   planWorkloads,
   RESULTS,
 } from '../../plans/protect/workload-plan.ts';
-import { findStep } from '../../plans/protect/workload-steps.ts';
+import { findStep } from '../../plans/steps/workload-steps.ts';
 import { planExceptionRemoval } from '../../plans/rules/withdrawal.ts';
 import { classifyRequest } from '../../rules/cluster-trial.ts';
 import { parseChange } from '../../rules/setting-text.ts';
@@ -59,6 +59,7 @@ import { describeFindings } from './proposal-view.ts';
 
 import { clusterNow } from '../../base/cluster-clock.ts';
 import { listPolicies } from '../../cluster/policy-lookup.ts';
+import { requestChanges } from '../../plans/rules/path-requests.ts';
 
 interface ActionTarget {
   readonly client: ApiClient;

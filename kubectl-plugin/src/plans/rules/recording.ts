@@ -29,7 +29,7 @@ import {
 } from '../../cluster/objects.ts';
 import { remedyCommand } from '../../views/advice/violation-remedies.ts';
 import { type Plan, reporting } from '../plan.ts';
-import { type ChangedPolicy, mayOverlap } from '../rules/exception-notes.ts';
+import { type ChangedPolicy, mayOverlap } from './exception-notes.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 
 export const RECORDING = { violationArguments: 'Record' } as const;

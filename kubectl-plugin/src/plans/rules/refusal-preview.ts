@@ -14,7 +14,7 @@ import { labelsOf, type Pod, textOf, textsOf } from '../../base/kube-types.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { listObjects } from '../../cluster/objects.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { listPoliciesAfter, type PreviewTarget } from './protection-preview.ts';
+import { listPoliciesAfter, type PreviewTarget } from '../policies/protection-preview.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
 
 const RUNTIME_CLASSES = { group: 'node.k8s.io', version: 'v1', plural: 'runtimeclasses' };

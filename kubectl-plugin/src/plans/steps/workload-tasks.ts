@@ -17,8 +17,8 @@ import { adviseOnNeed, listAllowCommands } from '../../views/advice/next-steps.t
 import { type InitFilling, MAX_INIT_MOUNTS } from '../../model/pod-volumes.ts';
 import { explainCommand, settingsCommand } from '../../views/advice/violation-remedies.ts';
 import type { Denial } from '../../forecast/forecast.ts';
-import { INIT_FILES, initFilesCommand } from './init-files.ts';
-import type { PreviewTarget } from './protection-preview.ts';
+import { INIT_FILES, initFilesCommand } from '../policies/init-files.ts';
+import type { PreviewTarget } from '../policies/protection-preview.ts';
 import { followsDefault } from '../../rules/needs.ts';
 import { adviseNow, rulesFor } from '../../advice/present-advice.ts';
 

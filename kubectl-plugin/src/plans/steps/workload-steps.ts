@@ -24,7 +24,7 @@ import { assumedStateOf, type WorkloadDetails } from '../../model/workload-rows.
 import { containerNames } from '../../cluster/workloads.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import type { Step } from '../steps/step.ts';
+import type { Step } from './step.ts';
 
 /**
  * One action for a workload. `restrict` adds rules on callers and arguments to its policy, and `wait` waits for a
