@@ -7,7 +7,7 @@ import type { CommandContext, CommandOptions } from '../cluster/command-context.
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
-import { createActionHandlers } from './server/run-action.ts';
+import { createActionHandlers } from './server/action-handlers.ts';
 import { openBrowser } from './server/browser.ts';
 import { ClusterCache } from './server/cluster-cache.ts';
 import { startLocalServer } from './server/local-server.ts';

@@ -13,7 +13,8 @@ import { POLICIES, policyOf, PROPOSALS } from '../../cluster/objects.ts';
 import { parseWorkload } from '../../cluster/workloads.ts';
 import { type Action, type Outcome, parseAction } from './actions.ts';
 import { isChanged, type ActionPhase } from './confirmed-writes.ts';
-import { createActionHandlers, runAction } from './run-action.ts';
+import { createActionHandlers } from './action-handlers.ts';
+import { runAction } from './run-action.ts';
 
 const WEB = { namespace: 'shop', name: 'web' };
 const POLICY = objectPath({ resource: POLICIES, ...WEB });
