@@ -9,7 +9,7 @@ import { planCanary, planMode, planScopeMode } from '../plans/rules/policy-mode.
 import { findPolicyName } from '../cluster/policy-lookup.ts';
 import { readScope } from './entries.ts';
 import { findMissingCopyError } from '../plans/unprotect/missing-copy-error.ts';
-import { readMonitorRequest } from '../plans/unprotect/temporary-monitor.ts';
+import { readMonitorRequest } from '../plans/unprotect/monitor-request.ts';
 import { planWorkloadMonitor } from '../plans/unprotect/workload-monitor.ts';
 
 const MAX_WINDOW_MS = 365 * 86_400_000;

@@ -41,11 +41,8 @@ import {
 } from '../plans/steps/workload-steps.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { WorkloadDetails } from '../model/workload-rows.ts';
-import {
-  planTemporaryMonitor,
-  readMonitorRequest,
-  withMissingCopies,
-} from '../plans/unprotect/temporary-monitor.ts';
+import { readMonitorRequest } from '../plans/unprotect/monitor-request.ts';
+import { planTemporaryMonitor, withMissingCopies } from '../plans/unprotect/temporary-monitor.ts';
 import { findNamedPods, resolveWorkload, workloadNotFound } from '../model/workload-names.ts';
 import type { Note } from '../base/terminal.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../model/namespace-reader.ts';

@@ -22,11 +22,8 @@ import { planNamespaceProtection } from '../plans/protect/namespace-protection.t
 import { planClusterProtection } from '../plans/protect/protection.ts';
 import type { Protection } from '../plans/protect/protection-writes.ts';
 import { planNamespaceMonitoring, planNamespaceRelease } from '../plans/unprotect/unprotection.ts';
-import {
-  planTemporaryMonitor,
-  readMonitorRequest,
-  withMissingCopies,
-} from '../plans/unprotect/temporary-monitor.ts';
+import { readMonitorRequest } from '../plans/unprotect/monitor-request.ts';
+import { planTemporaryMonitor, withMissingCopies } from '../plans/unprotect/temporary-monitor.ts';
 import { parseSetting } from '../rules/setting-text.ts';
 import { planClusterEasing, planClusterRelease } from '../plans/unprotect/cluster-unprotection.ts';
 import { planClusterPause } from '../plans/unprotect/cluster-pause.ts';

@@ -33,7 +33,8 @@ import { isControllerDown } from '../../cluster/components.ts';
 import { listCopies } from '../../cluster/policy-lookup.ts';
 import { withoutFutileWaits } from './break-glass.ts';
 import { findRemainingDenials } from './remaining-denials.ts';
-import { describeCopyPermission, type MonitorRequest, toOpening } from './temporary-monitor.ts';
+import { type MonitorRequest, toOpening } from './monitor-request.ts';
+import { describeCopyPermission } from './policy-opening.ts';
 
 const PARALLEL_COPIES = 10;
 

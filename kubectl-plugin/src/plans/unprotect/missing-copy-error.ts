@@ -10,7 +10,7 @@ import { listPolicies } from '../../cluster/policy-lookup.ts';
 import { policyName } from '../../cluster/resource-names.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { findMissingCopies } from './missing-copies.ts';
-import type { MonitorRequest } from './temporary-monitor.ts';
+import type { MonitorRequest } from './monitor-request.ts';
 
 /**
  * Returns an error that suggests `unprotect --for`, which needs no copy, if `operand` names a cluster policy or its

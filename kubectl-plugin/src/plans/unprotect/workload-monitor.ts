@@ -33,7 +33,8 @@ import { findNamedPods } from '../../model/workload-names.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { withoutFutileWaits } from './break-glass.ts';
 import { findMissingCopyError } from './missing-copy-error.ts';
-import { type MonitorRequest, planTemporaryMonitor } from './temporary-monitor.ts';
+import type { MonitorRequest } from './monitor-request.ts';
+import { planTemporaryMonitor } from './temporary-monitor.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
 
 /**
