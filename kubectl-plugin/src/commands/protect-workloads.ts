@@ -1,12 +1,12 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { isSameWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { plugin, toNamespaceWords } from '../base/command.ts';
 import { prose } from '../base/prose.ts';
 import { requireUnit } from '../base/duration.ts';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
-import { CommandLineError, PluginError, UsageError } from '../base/plugin-error.ts';
+import { CommandLineError, UsageError } from '../base/plugin-error.ts';
 import {
   modeOf,
   relaxedModeOf,
@@ -42,10 +42,9 @@ import {
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { WorkloadDetails } from '../model/workload-rows.ts';
 import { readMonitorRequest } from '../plans/unprotect/monitor-request.ts';
-import { planTemporaryMonitor, withMissingCopies } from '../plans/unprotect/temporary-monitor.ts';
-import { findNamedPods, resolveWorkload, workloadNotFound } from '../model/workload-names.ts';
+import { resolveWorkload, workloadNotFound } from '../model/workload-names.ts';
 import type { Note } from '../base/terminal.ts';
-import { PODS_AND_OBJECTS, readNamespace } from '../model/namespace-reader.ts';
+import { planWorkloadPause } from '../plans/unprotect/pause-plans.ts';
 
 interface ProtectRequest {
   readonly mode: PolicyMode;
@@ -172,18 +171,13 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
       'the policy of an existing pod cannot be changed',
       prose`to switch the pod to monitor mode for a limited time: ${plugin`unprotect ${pod} -n ${(await context.connect()).namespace} --for 1h --reason TEXT`}`,
     );
-  const { connection, workloads, found, parallel, scope } = await select(context, operands, options);
   if (opening) {
-    const places = found.map(({ named, workload: { row, policies, own } }) => ({
-      namespace: row.namespace,
-      workload: { kind: named.kind, name: named.name },
-      policies: own === undefined || policies.includes(own) ? policies : [...policies, own],
-    }));
-    return await withoutFutileWaits(
-      connection.reader,
-      await planTemporaryMonitor(connection, await withMissingCopies(connection, places), opening, scope),
-    );
+    // `--parallel` has no effect here, but an invalid value is an error in every form of the command.
+    readParallel(options);
+    const named = await resolveOperands(context, operands, options);
+    return await planWorkloadPause(await context.connect(), named, opening, [...operands]);
   }
+  const { connection, workloads, parallel, scope } = await select(context, operands, options);
   const result = mode ? 'in monitor mode' : 'unbound';
   const decide = (workload: WorkloadDetails) => findStepBack(workload, mode);
   const plan = planWorkloads(connection, workloads, { decide, parallel, result });
@@ -215,8 +209,6 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
 interface Selection {
   readonly connection: Connection;
   readonly workloads: readonly Candidate[];
-  /** The workloads that the user named, each with the reference that was parsed from its operand. */
-  readonly found: readonly { readonly named: WorkloadReference; readonly workload: Candidate }[];
   /** The number of workloads to roll out at the same time. It is undefined with `--no-wait`. */
   readonly parallel: number | undefined;
   /** The arguments that select the same workloads in a suggested command, such as `deploy/web -n shop`. */
@@ -226,50 +218,54 @@ interface Selection {
 }
 
 async function select(
-  { terminal, connect }: CommandContext,
+  context: CommandContext,
   operands: readonly string[],
   options: CommandOptions,
 ): Promise<Selection> {
+  const { terminal, connect } = context;
   const parallel = readParallel(options);
   const selector = selectorOf(options);
   const isEverywhere = options.flag('all-namespaces');
-  if (operands.length > 0 && (isEverywhere || selector !== undefined))
-    throw new UsageError('names of workloads cannot be combined with --all-namespaces or --selector');
-  const isOpening = options.text('for') !== undefined;
-  const wanted = new Map<string, WorkloadReference>();
-  for (const operand of operands) {
-    // An operand such as `pod/debug` is valid only together with `--for`. Without `--for`, `splitWorkload` is called
-    // just to throw the error for such an operand.
-    if (!isOpening) splitWorkload(operand);
-    const named = await resolveWorkload(operand, connect);
-    wanted.set(workloadOperand(named), named);
-  }
+  const wanted = await resolveOperands(context, operands, options);
 
   const connection = await connect();
   const { namespace } = connection;
   const all = await listCandidates(connection, isEverywhere ? undefined : namespace, terminal.note);
-  const found = [];
-  for (const named of wanted.values()) {
-    let workload = findRow(all, named);
-    if (isOpening) workload ??= await findOpened(connection, all, named, options);
+  const found = wanted.map((named) => {
+    const workload = findRow(all, named);
     if (workload === undefined) throw workloadNotFound(named, namespace);
-    found.push({ named, workload });
-  }
-  const workloads =
-    found.length > 0
-      ? found.map(({ workload }) => workload)
-      : all.filter((each) => isSelected(each, selector));
+    return workload;
+  });
+  const workloads = found.length > 0 ? found : all.filter((each) => isSelected(each, selector));
   const where = toNamespaceWords(isEverywhere ? undefined : namespace);
   const words = operands.length > 0 ? [...operands] : ['workloads'];
   if (selector !== undefined) words.push('-l', options.text('selector') ?? '');
   return {
     connection,
     workloads,
-    found,
     parallel,
     scope: [...words, ...where],
     where,
   };
+}
+
+/** Returns the distinct workloads that the operands name. They need not exist. */
+async function resolveOperands(
+  { connect }: CommandContext,
+  operands: readonly string[],
+  options: CommandOptions,
+): Promise<WorkloadReference[]> {
+  if (operands.length > 0 && (options.flag('all-namespaces') || selectorOf(options) !== undefined))
+    throw new UsageError('names of workloads cannot be combined with --all-namespaces or --selector');
+  const wanted = new Map<string, WorkloadReference>();
+  for (const operand of operands) {
+    // An operand such as `pod/debug` is valid only together with `--for`. Without `--for`, `splitWorkload` is called
+    // just to throw the error for such an operand.
+    if (options.text('for') === undefined) splitWorkload(operand);
+    const named = await resolveWorkload(operand, connect);
+    wanted.set(workloadOperand(named), named);
+  }
+  return [...wanted.values()];
 }
 
 /** Parses `--parallel`, and returns undefined with `--no-wait`. Throws a UsageError for an invalid value. */
@@ -284,31 +280,4 @@ function readParallel(options: CommandOptions): number | undefined {
 
 function findRow(all: readonly Candidate[], { kind, name }: WorkloadReference): Candidate | undefined {
   return all.find(({ row }) => row.kind === kind && row.name === name);
-}
-
-/**
- * Finds the workload that an operand of `unprotect --for` refers to, when no workload in `all` has that name. It looks
- * up the pods that belong to the operand, and returns their workload. Returns undefined if there is no such pod.
- * @throws PluginError if the operand is only a part of a workload, such as one pod of a Deployment. Temporary monitor
- * mode is an exception in the policy, and an exception can only name a whole workload.
- */
-async function findOpened(
-  { reader, namespace }: Connection,
-  all: readonly Candidate[],
-  named: WorkloadReference,
-  options: CommandOptions,
-): Promise<Candidate | undefined> {
-  const [first] = findNamedPods(await readNamespace(reader, namespace, PODS_AND_OBJECTS), named);
-  if (first === undefined) return undefined;
-  const { podWorkload } = first;
-  if (isSameWorkload(named, podWorkload)) return findRow(all, podWorkload);
-  const words = ['unprotect', workloadOperand(podWorkload), '-n', namespace];
-  for (const name of ['for', 'reason']) {
-    const value = options.text(name);
-    if (value !== undefined) words.push(`--${name}`, value);
-  }
-  throw new PluginError(
-    `${workloadOperand(named)} is part of ${workloadOperand(podWorkload)}, and only the whole workload can be switched to monitor mode`,
-    plugin`${words}`,
-  );
 }

@@ -12,7 +12,6 @@ import {
   type RunCommand,
 } from '../cluster/command-context.ts';
 import { POLICIES, typeName } from '../cluster/objects.ts';
-import { listPolicies } from '../cluster/policy-lookup.ts';
 import { namespaceName, policyName, selectorOf } from '../cluster/resource-names.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
 import { createWriteCommand, PROTECTING } from '../plans/apply-plan.ts';
@@ -23,10 +22,10 @@ import { planClusterProtection } from '../plans/protect/protection.ts';
 import type { Protection } from '../plans/protect/protection-writes.ts';
 import { planNamespaceMonitoring, planNamespaceRelease } from '../plans/unprotect/unprotection.ts';
 import { readMonitorRequest } from '../plans/unprotect/monitor-request.ts';
-import { planTemporaryMonitor, withMissingCopies } from '../plans/unprotect/temporary-monitor.ts';
 import { parseSetting } from '../rules/setting-text.ts';
 import { planClusterEasing, planClusterRelease } from '../plans/unprotect/cluster-unprotection.ts';
 import { planClusterPause } from '../plans/unprotect/cluster-pause.ts';
+import { planNamespacePause } from '../plans/unprotect/pause-plans.ts';
 
 export const protectCluster = createWriteCommand(PROTECTING, async (context, _operands, options) => {
   const protection = readProtection(context, options);
@@ -82,13 +81,7 @@ export const unprotectNamespaces: RunCommand = async (context, operands, options
     if (!waits) return await planNamespaceRelease(connection, names);
     if (opening === undefined)
       return await withoutFutileWaits(reader, await planNamespaceMonitoring(connection, names));
-    const listed = names.map(async (namespace) => ({
-      namespace,
-      policies: await listPolicies(reader, namespace),
-    }));
-    const places = await withMissingCopies(connection, await Promise.all(listed));
-    const plan = await planTemporaryMonitor(connection, places, opening, ['namespace', ...names]);
-    return await withoutFutileWaits(reader, plan);
+    return await planNamespacePause(connection, names, opening);
   })(context, operands, options);
 };
 

@@ -25,7 +25,8 @@ export async function withoutFutileWaits(client: ApiClient, plan: Plan): Promise
 function withoutWaits(steps: readonly PlanStep[]): readonly PlanStep[] {
   const kept: PlanStep[] = [];
   for (const step of steps) {
-    if ('check' in step) continue;
+    // A request for a pause has no effect until the controller answers, so that wait must stay and fail.
+    if ('check' in step && step.isRequired !== true) continue;
     if (!('tasks' in step)) {
       kept.push(step);
       continue;

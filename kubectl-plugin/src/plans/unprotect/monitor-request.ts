@@ -1,9 +1,10 @@
 // Reads the options `--for` and `--reason`, and computes the times of the temporary monitor mode that they ask for.
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
-import { UsageError } from '@runtime-enforcer/api/base/errors';
 import { parseEnd, toTimestamp } from '../../base/duration.ts';
 import type { CommandOptions } from '../../cluster/command-context.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
+import { MAX_MESSAGE_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
+import { UsageError } from '../../base/plugin-error.ts';
 
 /** The values of `--for` and `--reason`. */
 export interface MonitorRequest {
@@ -22,7 +23,14 @@ export function readMonitorRequest(options: CommandOptions): MonitorRequest | un
   const [time, reason = ''] = [options.text('for'), options.text('reason')];
   if (time === undefined && reason !== '') throw new UsageError('--reason requires --for');
   if (time === undefined) return undefined;
+  return toMonitorRequest(time, reason);
+}
+
+/** Validates a duration and a reason, and throws a UsageError if one is invalid. A blank reason counts as none. */
+export function toMonitorRequest(time: string, reason = ''): MonitorRequest {
   parseEnd(time, clusterNow());
+  if (Array.from(reason).length > MAX_MESSAGE_CHARACTERS)
+    throw new UsageError(`the reason is longer than ${MAX_MESSAGE_CHARACTERS} characters`, 'shorten it');
   return { time, reason: reason.trim() === '' ? undefined : reason };
 }
 

@@ -151,10 +151,11 @@ export class PolicyOpening {
       const change = toCopyChange(clusterPolicyOrOutlineOf(this.#outcome));
       const isCopied = (await this.#own.update(change).catch(ignoreForbidden)) !== undefined;
       // If the user may not write the copy, a running controller makes the same change a little later.
-      if (isCopied || this.#opening.until === undefined || !this.isDenying) return;
+      const isEnding = this.#opening.until === undefined;
+      if (isCopied || !(isEnding || this.isDenying)) return;
       if (await isControllerDown(this.#own.client))
         throw new PluginError(
-          `${this.#own.title} still denies programs, because no controller is ready, and you may not change its copy`,
+          `${this.#own.title} still ${isEnding ? 'only reports' : 'denies programs'}, because no controller is ready, and you may not change its copy`,
           describeCopyPermission(),
         );
     };

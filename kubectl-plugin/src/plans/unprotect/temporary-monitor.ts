@@ -79,10 +79,22 @@ export async function planTemporaryMonitor(
 ): Promise<Plan> {
   const now = clusterNow();
   const isClosing = parseEnd(request.time, now) === undefined;
-  const clusterPauses = await findClusterPauses(connection, places);
+  const sources = await readClusterExceptions(connection, places, isClosing);
+  const clusterPauses = new Set([...sources.values()].flat().filter(isClusterPause).map(exceptionKey));
   const exceptionsOf = (policy: WorkloadPolicy) => listWithOrigins(policy, clusterPauses);
+  // While the controller is down or behind, a copy can lack a temporary monitor mode that its cluster policy has. That
+  // mode must be ended too, or it would begin when the controller updates the copy.
+  const uncopiedOf = (policy: WorkloadPolicy) => {
+    const stored = isClosing ? (sources.get(managerOf(policy) ?? '') ?? []) : [];
+    const copied = new Set(exceptionsOf(policy).map(exceptionKey));
+    return stored.filter(
+      (each) => each.namespace === policy.metadata.namespace && !copied.has(exceptionKey(each)),
+    );
+  };
   const openingsOf = (policy: WorkloadPolicy) =>
-    exceptionsOf(policy).filter((each) => isTemporaryMonitor(each) && !hasEnded(each, now.getTime()));
+    [...exceptionsOf(policy), ...uncopiedOf(policy)].filter(
+      (each) => isTemporaryMonitor(each) && !hasEnded(each, now.getTime()),
+    );
   const parts: PolicyOpening[] = [];
   const notes: Prose[] = [];
   const closed: PolicyChange[] = [];
@@ -159,23 +171,24 @@ export async function planTemporaryMonitor(
 }
 
 /**
- * Returns the keys of the exceptions that `unprotect cluster --for` has added. In the copy of a cluster policy, such an
- * exception looks like the temporary monitor mode of the namespace.
+ * Returns the exceptions of the cluster policies behind the targets' copies, by name, as far as the user may read them.
+ * To start a temporary monitor mode, they are needed only to recognize the exception of `unprotect cluster --for`,
+ * which in a copy looks like the temporary monitor mode of the namespace.
  */
-async function findClusterPauses(
+async function readClusterExceptions(
   connection: Connection,
   places: readonly MonitorTarget[],
-): Promise<Set<string>> {
-  const paused = places
+  isClosing: boolean,
+): Promise<Map<string, readonly PolicyException[]>> {
+  const copies = places
     .flatMap(({ policies }) => policies)
-    .filter(({ spec }) => spec.exceptions?.some(isClusterPause));
-  const keys = new Set<string>();
-  for (const name of new Set(paused.flatMap((policy) => managerOf(policy) ?? []))) {
+    .filter(({ spec }) => isClosing || spec.exceptions?.some(isClusterPause));
+  const exceptions = new Map<string, readonly PolicyException[]>();
+  for (const name of new Set(copies.flatMap((policy) => managerOf(policy) ?? []))) {
     const source = await objectAt(connection, CLUSTER_POLICIES, name).find().catch(ignoreForbidden);
-    const exceptions = source === undefined ? [] : clusterPolicyOrOutlineOf(source).spec.exceptions;
-    for (const pause of exceptions.filter(isClusterPause)) keys.add(exceptionKey(pause));
+    if (source !== undefined) exceptions.set(name, clusterPolicyOrOutlineOf(source).spec.exceptions);
   }
-  return keys;
+  return exceptions;
 }
 
 /** Returns the exceptions of a policy, and adds its namespace to each that was not made for the whole cluster. */

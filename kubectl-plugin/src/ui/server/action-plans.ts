@@ -1,7 +1,6 @@
 // Chooses the plan for each action of the browser page. An action uses the same plan as the corresponding command.
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Terminal } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -11,7 +10,6 @@ import { parseWorkload } from '../../cluster/workloads.ts';
 import { planAcknowledgements, selectViolations } from '../../plans/rules/acknowledgement.ts';
 import { planBinding } from '../../plans/protect/binding.ts';
 import { IMAGE_POLICY } from '../../plans/policies/namespace-policy.ts';
-import { planTemporaryMonitor, withMissingCopies } from '../../plans/unprotect/temporary-monitor.ts';
 import { type Plan, saying, toWarnings } from '../../plans/plan.ts';
 import { requestChanges } from '../../plans/rules/path-requests.ts';
 import { requestRemedies } from '../../plans/rules/violation-requests.ts';
@@ -39,6 +37,8 @@ import type { Action, Outcome, WorkloadRef } from './actions.ts';
 import { describeFindings } from './proposal-view.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
 import { listPolicies } from '../../cluster/policy-lookup.ts';
+import { type MonitorRequest, toMonitorRequest } from '../../plans/unprotect/monitor-request.ts';
+import { planNamespacePause, planWorkloadPause } from '../../plans/unprotect/pause-plans.ts';
 
 /**
  * The planned steps of a change. If `table` is set, the page shows that table of the affected workloads instead of the
@@ -106,11 +106,15 @@ async function makePlan(
     }
     case 'withdrawException':
       return await planExceptionRemoval(connection, action);
-    case 'pause':
-      return await planPause(connection, action, terminal);
+    case 'pause': {
+      const request = toMonitorRequest(action.time, action.reason);
+      if (request.reason === undefined) throw new PluginError('a reason is required to pause the protection');
+      return await planPause(connection, action, request);
+    }
     case 'closeOpening':
+      return await planPause(connection, action, toMonitorRequest('0'));
     case 'endClusterPause':
-      return await planClosing(connection, action);
+      return await planClusterPause(connection, action.name, toMonitorRequest('0'));
     case 'editProposal': {
       const entries = parseEntries([action.executable], action.isPattern ? 'patterns' : 'paths');
       return await planProposalEdit(connection, { ...action, entries });
@@ -189,45 +193,18 @@ async function planClusterChange(
   return await planClusterProtection(connection, { name }, request);
 }
 
-/**
- * `unprotect --for` writes both a cluster policy and its copies in the namespaces. The browser page skips the copies,
- * because it could not preview those writes. The controller updates the copies instead.
- */
-function withoutCopies({ steps = [], ...plan }: Plan): Plan {
-  return { ...plan, steps: steps.filter((step) => !('isDependent' in step)) };
-}
-
-/** Returns a plan to start or renew a temporary monitor mode, like `unprotect --for`. */
+/** Returns the plan of `unprotect --for` for a workload or a whole namespace. A `time` of `0` ends the mode. */
 async function planPause(
   connection: Connection,
-  { namespace, workload, time, reason }: Extract<Action, { kind: 'pause' }>,
-  { note }: Terminal,
+  { namespace, workload }: Extract<Action, { kind: 'pause' | 'closeOpening' }>,
+  request: MonitorRequest,
 ): Promise<Plan> {
-  let policies = await listPolicies(connection.reader, namespace);
-  if (workload !== undefined) {
-    const all = await listCandidates(connection, namespace, note);
-    const found = all.find(({ row }) => isSameWorkload(workload, row));
-    if (found === undefined) throw new PluginError(`${workload.kind} ${workload.name} no longer exists`);
-    const { own } = found;
-    policies =
-      own === undefined || found.policies.includes(own) ? [...found.policies] : [...found.policies, own];
-  }
-  const places = await withMissingCopies(connection, [{ namespace, workload, policies }]);
-  const plan = await planTemporaryMonitor(connection, places, { time, reason }, []);
+  const plan =
+    workload === undefined
+      ? await planNamespacePause(connection, [namespace], request)
+      : await planWorkloadPause(connection, [workload], request);
   // The plan's last line is the command that ends the temporary monitor mode. The page has a button for that.
-  return withoutCopies({ ...plan, next: [] });
-}
-
-/** Returns a plan to end a temporary monitor mode, like `unprotect --for 0`. */
-async function planClosing(
-  connection: Connection,
-  action: Extract<Action, { kind: 'closeOpening' | 'endClusterPause' }>,
-): Promise<Plan> {
-  const request = { time: '0', reason: undefined };
-  if (action.kind === 'endClusterPause')
-    return withoutCopies(await planClusterPause(connection, action.name, request));
-  const policies = await listPolicies(connection.client, action.namespace);
-  return withoutCopies(await planTemporaryMonitor(connection, [{ ...action, policies }], request, []));
+  return { ...plan, next: [] };
 }
 
 async function planSelection(

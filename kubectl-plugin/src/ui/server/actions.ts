@@ -30,6 +30,8 @@ const MAX_SELECTED_ROWS = 1_000;
 
 /** Checks only the length of a free-text field. The code that plans the action validates the content. */
 const argument = text({ max: MAX_PATH_TEXT_CHARACTERS });
+/** Is only bounded here, so that the plan can name the real limit of a reason. */
+const reason = text({ max: 65_536 });
 const mode = oneOf(POLICY_MODES);
 const place = { namespace: dnsLabel, name: objectName() };
 const entry = { ...place, container: dnsLabel, executable: argument };
@@ -75,7 +77,7 @@ const CHECKS = {
    */
   pause: object(
     { namespace: dnsLabel, isManaged: flag, time: text({ max: 16 }) },
-    { workload: namedWorkload, reason: argument },
+    { workload: namedWorkload, reason },
   ),
   /**
    * Ends the temporary monitor mode of a workload, or of the whole namespace if `workload` is absent. `isManaged` says
@@ -88,7 +90,7 @@ const CHECKS = {
   protectWorkloads: object({ workloads, mode }, {}),
   setMode: object({ ...place, mode }, {}),
   bind: object({ ...place, workload: argument }, {}),
-  acknowledge: object({ policies: violations, reason: argument }, {}),
+  acknowledge: object({ policies: violations, reason }, {}),
   protectNamespace: object({ namespace: dnsLabel, mode }, {}),
   unprotectNamespace: object({ namespace: dnsLabel }, {}),
   /** Creates a cluster policy, or changes only the mode of the cluster policy `name`. */

@@ -1,5 +1,5 @@
 // Checks that the page applies the changes that the user saw. A preview records a digest of each write's diff, and the
-// real run refuses a write with another digest. The comment on `WriteGuard` names the exception.
+// real run refuses a write with another digest. The comment on `WriteGuard` names the exceptions.
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
@@ -22,14 +22,21 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
-import { isKubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
+import { isKubeObject, type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { diffArrays } from 'diff';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { DiffLine, Outcome } from './actions.ts';
 import { isReviewPath } from '../../cluster/access-reviews.ts';
 import { findBuiltInWorkload, templatePolicy } from '../../cluster/workloads.ts';
-import { clusterPolicyOf, policyOf, proposalOf, PROPOSALS } from '../../cluster/objects.ts';
+import {
+  clusterPolicyOrOutlineOf,
+  policyOrOutlineOf,
+  proposalOf,
+  PROPOSALS,
+  storedManagerOf,
+} from '../../cluster/objects.ts';
+import { toCopyChange } from '../../plans/policy-copies.ts';
 import { recordOf, textOf, textsOf, uncheckedPolicy } from '../../base/kube-types.ts';
 
 /** The number of unchanged lines that a diff shows before and after each change. */
@@ -51,9 +58,11 @@ export class StoppedError extends PluginError {
 
 /**
  * Wraps the API client for one action. During a preview, it turns each write into a dry run. When the action is
- * applied, it refuses each write that the preview did not show. As an exception, an object for which the user has
- * confirmed a write may also get new `managedFields`. After the signal aborts, every call of the client's `request`
- * fails.
+ * applied, it refuses each write that the preview did not show, with two exceptions:
+ * - An object for which the user has confirmed a write may also get new `managedFields`.
+ * - The copy of a cluster policy may get the temporary exceptions that its cluster policy already has.
+ *
+ * After the signal aborts, every call of the client's `request` fails.
  */
 export class WriteGuard {
   /** The guarded client, through which the action must send all its requests. */
@@ -70,6 +79,8 @@ export class WriteGuard {
    * this object, as if the update had been stored.
    */
   readonly #previewResults = new Map<string, unknown>();
+  /** The stored version of each cluster policy that the action has last read or written, by name. */
+  readonly #clusterPolicies = new Map<string, KubeObject>();
   readonly #confirmedPaths = new Set<string>();
   readonly #written = new Set<string>();
 
@@ -97,6 +108,7 @@ export class WriteGuard {
     if (isReviewPath(path)) return await this.#inner.request(request);
     if (this.#isHandover(request))
       return this.#phase.kind === 'preview' ? request.body : await this.#inner.request(request);
+    if (this.#phase.kind === 'apply' && this.#isCopyUpdate(request)) return await this.#write(request);
 
     const lines = diffOfWrite(request, this.#lastRead.get(path));
     const isDeletion = method === 'DELETE';
@@ -124,6 +136,7 @@ export class WriteGuard {
     const before = this.#lastRead.get(request.path);
     try {
       const response = await this.#inner.request(request);
+      this.#noteClusterPolicy(response);
       this.#written.add(describeWrite(request, before, response));
       return response;
     } catch (error) {
@@ -145,9 +158,30 @@ export class WriteGuard {
     return isDeepStrictEqual(withoutManagedFields(body), withoutManagedFields(before));
   }
 
+  /**
+   * Returns whether a request only gives the copy of a cluster policy the temporary exceptions of that cluster policy.
+   * A running controller makes the same write without asking. A preview cannot show that write, because its content
+   * depends on how far the controller has got by then.
+   */
+  #isCopyUpdate({ method, path, body }: ApiRequest): boolean {
+    const copy = this.#lastRead.get(path);
+    if (method !== 'PUT' || !isKubeObject(copy) || !isKubeObject(body)) return false;
+    const source = this.#clusterPolicies.get(storedManagerOf(copy) ?? '');
+    const updated = source && toCopyChange(clusterPolicyOrOutlineOf(source))(copy);
+    return (
+      updated !== undefined && isDeepStrictEqual(withoutManagedFields(body), withoutManagedFields(updated))
+    );
+  }
+
+  #noteClusterPolicy(response: unknown): void {
+    if (isKubeObject(response) && response.kind === CLUSTER_WORKLOAD_POLICY_KIND)
+      this.#clusterPolicies.set(response.metadata.name, response);
+  }
+
   async #read(request: ApiRequest): Promise<unknown> {
     const response = this.#previewResults.get(request.path) ?? (await this.#inner.request(request));
     this.#lastRead.set(request.path, response);
+    this.#noteClusterPolicy(response);
     return response;
   }
 
@@ -242,8 +276,8 @@ function temporaryLines(exceptions: readonly PolicyException[] = []): string[] {
 
 function objectLines(json: unknown): string[] {
   if (!isKubeObject(json)) return [];
-  if (json.kind === WORKLOAD_POLICY_KIND) return policyLines(policyOf(json));
-  if (json.kind === CLUSTER_WORKLOAD_POLICY_KIND) return clusterPolicyLines(clusterPolicyOf(json));
+  if (json.kind === WORKLOAD_POLICY_KIND) return policyLines(policyOrOutlineOf(json));
+  if (json.kind === CLUSTER_WORKLOAD_POLICY_KIND) return clusterPolicyLines(clusterPolicyOrOutlineOf(json));
   return toLines({ spec: workloadPolicyProposalObject(proposalOf(json))['spec'] });
 }
 
