@@ -43,6 +43,14 @@ export const RESTRICT_PROGRAMS: OptionSpec = {
   flags: '--restrict',
   help: 'forbid the application and kubectl exec to start the programs that only start-up, probes and hooks need',
 };
+export const DENY_SHELLS: OptionSpec = {
+  flags: '--deny-shells',
+  help: "for a workload: allow the files of its images, and forbid the application's unlisted shell commands",
+};
+export const RECORD_SHELLS: OptionSpec = {
+  flags: '--record',
+  help: 'with --deny-shells: record the arguments of violations, to allow shell commands; they can contain secrets',
+};
 export const SELECTOR: OptionSpec = {
   flags: '-l, --selector <selector>',
   help: 'only the objects with these labels, such as app=web',

@@ -1,7 +1,9 @@
 import {
+  DENY_SHELLS,
   modeOption,
   type OptionSpec,
   outputOption,
+  RECORD_SHELLS,
   repeatable,
   RESTRICT_PROGRAMS,
 } from '../base/option-spec.ts';
@@ -96,9 +98,12 @@ export const IMAGE_COMMANDS: readonly CommandSpec[] = [
         name: 'workload',
         summary: 'Draft a policy for each workload of a manifest',
         details:
-          'The command reads the images without running them, and prints the policies. Each policy allows the programs that the entrypoint, the probes and the lifecycle hooks of its containers start. A draft can miss programs, so run it in monitor mode first.',
-        options: [MANIFESTS, RESTRICT_PROGRAMS, ...DRAFT],
-        examples: [['generate workload -f deployment.yaml', 'Draft the policy of a Deployment']],
+          'The command reads the images without running them, and prints the policies. Each policy allows the programs that the entrypoint, the probes and the lifecycle hooks of its containers start. A draft can miss programs, so run it in monitor mode first.\n\nWith --deny-shells, no image is read, and the policies are those of "protect --deny-shells". They also allow what a cluster policy or a namespace\'s policy in the files allows for the workload.',
+        options: [MANIFESTS, DENY_SHELLS, RECORD_SHELLS, RESTRICT_PROGRAMS, ...DRAFT],
+        examples: [
+          ['generate workload -f deployment.yaml', 'Draft the policy of a Deployment'],
+          ['generate workload -f deployment.yaml --deny-shells', 'Print a policy that denies its shells'],
+        ],
         load: async () => (await import('../commands/generate.ts')).generateForWorkloads,
       },
     ],

@@ -1,10 +1,12 @@
 import {
   ALL_NAMESPACES,
+  DENY_SHELLS,
   DRY_RUN,
   modeOption,
   MONITOR_REASON,
   type OptionSpec,
   outputOption,
+  RECORD_SHELLS,
   repeatable,
   RESTRICT_PROGRAMS,
   YES,
@@ -82,6 +84,7 @@ const ROLLOUT: readonly OptionSpec[] = [
 ];
 
 const FIRST_STEP = "Report programs that are not from their image, and applications' shells";
+const SHELL_STEP = "Report a Deployment's shell commands, with a policy of its own";
 const GRADUAL_STEP =
   'Start denying only in the workloads that are ready and were monitored for seven days. The others stay in monitor mode';
 
@@ -94,16 +97,18 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
     summary: 'Give a cluster, namespaces or workloads a policy',
     lead: STARTS_IN_MONITOR_MODE,
     details:
-      'The policy of a cluster or a namespace allows the unchanged files of each container\'s image, the files on read-only volumes, and the files that init containers left on an emptyDir. It applies to every pod in addition to the pod\'s own policy, and no pod restarts. With --restrict, applications may not start a shell, but kubectl exec keeps its shell.\n\nThe policy of a workload allows only the programs that the agents have learned from that workload. The pods get a label that names the policy, so they are replaced. With --restrict, the programs that only the entrypoint, probes and hooks need are reserved for them, and kubectl exec loses its shell. "protect deploy/web" is short for "protect workloads deploy/web".',
+      'The policy of a cluster or a namespace allows the unchanged files of each container\'s image, the files on read-only volumes, and the files that init containers left on an emptyDir. It applies to every pod in addition to the pod\'s own policy, and no pod restarts. With --restrict, applications may not start a shell, but kubectl exec keeps its shell.\n\nWith --deny-shells, the policy of a workload allows the same files, and forbids the application\'s unlisted shell commands. Otherwise it allows only the programs that the agents have learned from that workload. The pods get a label that names the policy, so they are replaced. With --restrict, the programs that only the entrypoint, probes and hooks need are reserved for them, and kubectl exec loses its shell. "protect deploy/web" is short for "protect workloads deploy/web".',
     implied: 'workloads',
     examples: [
       ['protect cluster --restrict --record', FIRST_STEP],
       ['protect cluster --mode protect --ready-after 7d', GRADUAL_STEP],
       ['protect namespace shop', 'In one namespace, report only the programs that are not from their image'],
+      ['protect deploy/web -n shop --deny-shells --record', SHELL_STEP],
       ['protect deploy/web -n shop', 'Give a Deployment its learned allow-list, in monitor mode'],
     ],
     subcommandOptions: [
       MODE,
+      DENY_SHELLS,
       {
         flags: '--restrict',
         help: 'also forbid applications to start a shell; for a workload, kubectl exec loses its shell too',
@@ -166,13 +171,15 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
       },
       {
         name: 'workloads',
-        summary: 'Give each workload a policy that allows only its learned programs',
+        summary: 'Give each workload a policy that denies shells, or a learned allow-list',
         lead: `${STARTS_IN_MONITOR_MODE} The pods are replaced, because they need a label that names the policy.`,
         details:
-          'For a workload without a policy, the command does the same as "promote --deny-drift" followed by "bind". For a workload whose policy is in monitor mode, --mode protect starts denying, and replaces no pod.\n\nWith --restrict, the programs that only the entrypoint, probes and hooks need, such as the shell, are reserved for them. The application and kubectl exec may no longer start those programs. If the policy is already in protect mode, they are denied at once.\n\nThe command first shows its plan, with the workloads that it leaves out and the reasons, and asks for confirmation. If a rollout fails, the command stops, and you can run it again to continue. The exit code is 3 if a workload that you named is left out.',
+          'With --deny-shells, a workload without a policy gets one that allows the files of its images, and forbids the application to start a shell, except for the shell commands that you list. That policy starts with whatever the policies of the namespace and the cluster allow for the workload, and its rules apply to all containers of the pods.\n\nWithout that option, the command does the same as "promote --deny-drift" followed by "bind". For a workload whose policy is in monitor mode, --mode protect starts denying, and replaces no pod.\n\nWith --restrict, the programs that only the entrypoint, probes and hooks need, such as the shell, are reserved for them. The application and kubectl exec may no longer start those programs. If the policy is already in protect mode, they are denied at once.\n\nThe command first shows its plan, with the workloads that it leaves out and the reasons, and asks for confirmation. If a rollout fails, the command stops, and you can run it again to continue. The exit code is 3 if a workload that you named is left out.',
         operands: [WORKLOADS],
         options: [
           modeOption('"monitor" only reports violations (default); "protect" also denies them'),
+          DENY_SHELLS,
+          RECORD_SHELLS,
           {
             flags: '--ignore-gaps',
             help: 'also promote proposals that may lack programs, for example because no pod was seen starting',
@@ -180,12 +187,13 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
           RESTRICT_PROGRAMS,
           ...ROLLOUT,
         ],
-        mainOptions: ['--mode', '--restrict', '--all-namespaces', '--dry-run'],
+        mainOptions: ['--mode', '--deny-shells', '--record', '--restrict', '--dry-run'],
         examples: [
+          ['protect deploy/web --deny-shells --record', SHELL_STEP],
           ['protect deploy/web', 'Give a Deployment its learned allow-list, in monitor mode'],
           [
             'protect deploy/web --mode protect',
-            'After you have reviewed the violations, deny every program that is not on the allow-list',
+            'After you have reviewed the violations, deny what the policy does not allow',
           ],
           ['protect workloads -A', 'Give the workloads of all namespaces their allow-lists, in monitor mode'],
           [

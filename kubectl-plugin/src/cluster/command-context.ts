@@ -79,3 +79,24 @@ export function outputOf<const Format extends string>(
   if (format !== undefined) return format;
   throw new UsageError(`invalid output ${JSON.stringify(text)}, expected one of ${formats.join(', ')}`);
 }
+
+/**
+ * Parses `--deny-shells` and `--record`.
+ * @param conflicts the command's options that choose another kind of policy, without their dashes
+ * @throws UsageError for such an option, or for `--record` alone
+ */
+export function readShellOptions(
+  options: CommandOptions,
+  conflicts: readonly string[],
+): { readonly deniesShells: boolean; readonly records: boolean } {
+  const deniesShells = options.flag('deny-shells');
+  const records = options.flag('record');
+  if (records && !deniesShells) throw new UsageError('--record requires --deny-shells');
+  const conflict = conflicts.find((name) => options.flag(name));
+  if (deniesShells && conflict !== undefined)
+    throw new UsageError(
+      `--deny-shells cannot be combined with --${conflict}`,
+      `--${conflict} is for a policy that is derived from the workload's programs, and --deny-shells writes a policy that needs no such list`,
+    );
+  return { deniesShells, records };
+}

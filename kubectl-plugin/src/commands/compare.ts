@@ -1,6 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { formatShellCommand } from '@runtime-enforcer/api/resources/shell-commands';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { comparePolicies, compareWithProposal, type PolicyDifference } from '../rules/policy-difference.ts';
 import { describePodScope } from '@runtime-enforcer/api/policy/changes/compared-scopes';
@@ -111,12 +112,22 @@ function printDifferences(
   const { red, green, bold } = terminal.colors;
   terminal.write(`${red(escapeUnprintable(`--- ${from}`))}\n${green(escapeUnprintable(`+++ ${to}`))}\n`);
   for (const { workload, image, from: start, until, ...difference } of differences) {
-    const { containerName, container, added, removed, common, patterns, ...settings } = difference;
+    const {
+      containerName,
+      container,
+      added,
+      removed,
+      common,
+      patterns,
+      removedShellCommands = [],
+      ...settings
+    } = difference;
     const times = [start && ` from ${start}`, until && ` until ${until}`].join('');
     const title = `${containerName}${describePodScope({ workload, image })}${times}`;
     const only = container === 'both' ? `${counted(common, 'path')} in both` : `container ${container}`;
     terminal.write(`${bold(escapeUnprintable(title))} (${only})\n`);
     const minus = [...removed, ...(patterns?.removed ?? []).map((each) => `pattern ${each}`)];
+    for (const each of removedShellCommands) minus.push(`shell command ${formatShellCommand(each)}`);
     const plus = [
       ...added,
       ...(patterns?.added ?? []).map((each) => `pattern ${each}`),

@@ -5,7 +5,13 @@ import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { uncheckedPolicy } from '../base/kube-types.ts';
 import { type Manifest, readManifests } from '../base/manifest-files.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
-import { type CommandOptions, modeOf, outputOf, type RunCommand } from '../cluster/command-context.ts';
+import {
+  type CommandOptions,
+  modeOf,
+  outputOf,
+  readShellOptions,
+  type RunCommand,
+} from '../cluster/command-context.ts';
 import {
   type Analysis,
   analyze,
@@ -35,6 +41,7 @@ import { checkStarts } from '../drafts/start-findings.ts';
 import { parseImageOptions } from '../image/image-options.ts';
 import { withImageReader, type ImageReader } from '../image/image-reader.ts';
 import type { Terminal } from '../base/terminal.ts';
+import { printShellPolicies } from './generate-shell-policies.ts';
 
 /**
  * Implements `generate image IMAGE`, which prints a policy for an image. By default, the policy allows the programs
@@ -68,6 +75,7 @@ export const generateForWorkloads: RunCommand = async ({ terminal, flags }, _ope
   const { extent, format, settings } = parseDraftOptions(options);
   const imageOptions = parseImageOptions(options, { sources: ['registry'] });
   const isRestricting = options.flag('restrict');
+  const { deniesShells, records } = readShellOptions(options, ['restrict', 'all', 'image-files']);
   if (isRestricting && extent !== 'starts')
     throw new UsageError(
       `--restrict and --${extent} cannot be combined`,
@@ -85,6 +93,16 @@ export const generateForWorkloads: RunCommand = async ({ terminal, flags }, _ope
     throw new PluginError('the files have no pod and no workload with a pod template');
 
   const defaultNamespace = flags.namespace ?? '';
+  if (deniesShells) {
+    printShellPolicies(terminal, workloads, {
+      mode: settings.mode,
+      records,
+      format,
+      defaultNamespace,
+      policies,
+    });
+    return EXIT_OK;
+  }
   const drafter = new WorkloadDrafter(
     { extent, settings, isRestricting, defaultNamespace, policies },
     terminal,

@@ -2,13 +2,15 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { plugin, toNamespaceWords } from '../base/command.ts';
-import { prose } from '../base/prose.ts';
+import { type Prose, prose } from '../base/prose.ts';
 import { requireUnit } from '../base/duration.ts';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { CommandLineError, UsageError } from '../base/plugin-error.ts';
 import {
   modeOf,
+  readShellOptions,
   relaxedModeOf,
   type CommandOptions,
   type CommandContext,
@@ -39,6 +41,10 @@ import {
   manual,
   type WorkloadStep,
 } from '../plans/steps/workload-steps.ts';
+import { RECORDING_WARNING } from '../plans/rules/recording.ts';
+import { findShellStep } from '../plans/protect/shell-policy-step.ts';
+import { toProtectFlags } from '../plans/steps/step.ts';
+import { warnOfDoubleShellRules } from '../views/advice/wider-shell-rule.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { WorkloadDetails } from '../model/workload-rows.ts';
 import { readMonitorRequest } from '../plans/unprotect/monitor-request.ts';
@@ -52,36 +58,45 @@ interface ProtectRequest {
   readonly namesMonitor: boolean;
   readonly restricts: boolean;
   readonly ignoresGaps: boolean;
+  readonly deniesShells: boolean;
+  readonly records: boolean;
   /** The system namespaces whose workloads `-A` does not change. The list is empty without `-A`. */
   readonly spared: readonly string[];
 }
 
 /**
- * Implements `protect workloads`, which promotes the workloads' proposals and binds the workloads in monitor mode. With
- * `--mode protect`, it switches to protect mode only those workloads that already run under their own policy.
+ * Implements `protect workloads`, which gives each workload a policy in monitor mode, and binds the workload to it. The
+ * policy comes from the workload's proposal, unless `--deny-shells` is given. With `--mode protect`, the command
+ * switches to protect mode only those workloads that already run under their own policy.
  */
 export const protectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
   const mode = modeOf(options) ?? 'monitor';
   const restricts = options.flag('restrict');
+  const { deniesShells, records } = readShellOptions(options, ['restrict', 'ignore-gaps']);
   const { connection, workloads, parallel, scope, where } = await select(context, operands, options);
   const request: ProtectRequest = {
     mode,
     namesMonitor: options.text('mode') === 'monitor',
     restricts,
+    deniesShells,
+    records,
     ignoresGaps: options.flag('ignore-gaps'),
     spared: where.includes('-A')
       ? ['kube-system', ...(await findExemptNamespaces(connection.reader)).byAny]
       : [],
   };
-  const decide = (workload: WorkloadDetails) => findRequestedStep(workload, request);
+  const decide = (workload: Candidate) => findRequestedStep(workload, request);
   const restrictsDenying = restricts && mode === 'monitor' && workloads.some(isDenying);
   const result = restrictsDenying ? 'restricted' : RESULTS[mode];
   const plan = planWorkloads(connection, workloads, { decide, parallel, restricts, result });
   const exitCode = exitCodeOf(plan, operands);
 
   const notes = [...(plan.notes ?? []), ...(await previewStarts(connection, plan))];
+  const creates = plan.planned.filter(({ step }) => step.actions.includes('create'));
+  if (records && creates.length > 0) notes.push({ warning: RECORDING_WARNING });
+  if (deniesShells) notes.push(...warnOfDoubleShellRules(workloads));
   if (plan.leftOut.some(({ step }) => step.hasGaps === true)) {
-    const command = plugin`protect ${scope} ${toFlags(request)} --ignore-gaps`;
+    const command = plugin`protect ${scope} ${toProtectFlags({ restricts })} --ignore-gaps`;
     notes.push(
       prose`Where learning is incomplete, the policy may lack programs that the workload needs. To monitor those workloads anyway: ${command}`,
     );
@@ -90,10 +105,24 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
   const reached = plan.planned.every(({ workload }) => isDenying(workload)) ? 'protect' : mode;
   const deniesNothing = mode === 'monitor' && !restrictsDenying;
   const steps = [...plan.steps, { done: deniesNothing ? [NOTHING_DENIED] : [], would: [] }];
-  return { ...plan, notes, exitCode, steps, next: describeNext(reached, scope, where) };
+  const next = describeNext(reached, scope, where).toSpliced(1, 0, ...describeShellSteps(creates, request));
+  return { ...plan, notes, exitCode, steps, next };
 });
 
-function findRequestedStep(workload: WorkloadDetails, request: ProtectRequest): WorkloadStep {
+/** Says how to list the application's shell commands in the policies that `--deny-shells` has created. */
+function describeShellSteps(created: WorkloadPlan['planned'], { records }: ProtectRequest): Prose[] {
+  const [first, ...others] = created;
+  if (first === undefined) return [];
+  const policy = others.length === 0 ? first.step.policy : 'POLICY';
+  const { namespace } = first.workload.row;
+  const isOneNamespace = others.every(({ workload }) => workload.row.namespace === namespace);
+  const where = ['-n', isOneNamespace ? namespace : 'NAMESPACE'];
+  const record = prose`If the application starts shells, record their commands, which can contain secrets: ${plugin`policy set ${policy} ${OTHER_CONTAINERS} violationArguments=Record ${where}`}`;
+  const allow = prose`To allow the recorded shell commands, after the workload has run all its tasks: ${plugin`policy allow ${policy} --from-violations ${where}`}`;
+  return records ? [allow] : [record, allow];
+}
+
+function findRequestedStep(workload: Candidate, request: ProtectRequest): WorkloadStep {
   const { row } = workload;
   // This command must not switch a policy back to monitor mode. If the user passes `--mode monitor` for a workload
   // whose own policy is in protect mode, change nothing and suggest `unprotect` instead.
@@ -101,24 +130,20 @@ function findRequestedStep(workload: WorkloadDetails, request: ProtectRequest): 
     return manual('the policy is already in protect mode, and protect never lowers protection', {
       kind: 'monitor',
     });
-  const step = findStep(workload, request.mode, request);
+  const step = request.deniesShells
+    ? findShellStep(workload, request)
+    : findStep(workload, request.mode, request);
   if (step?.kind !== 'automatic' || !request.spared.includes(row.namespace)) return step;
-  const { restricts, ignoresGaps } = request;
+  const { restricts, ignoresGaps, deniesShells, records } = request;
   const mode = isDenying(workload) ? undefined : request.mode;
   return manual('-A leaves out system namespaces, so you must name the workload', {
     kind: 'protect',
     mode,
     restricts,
     ignoresGaps,
+    deniesShells,
+    records,
   });
-}
-
-/** Returns the user's flags that must be repeated in a command that the plugin suggests. */
-function toFlags({ restricts, ignoresGaps }: ProtectRequest): string[] {
-  const flags: string[] = [];
-  if (restricts) flags.push('--restrict');
-  if (ignoresGaps) flags.push('--ignore-gaps');
-  return flags;
 }
 
 /** Returns exit code 3 if the user named workloads and one of them was left out, and otherwise 0. */

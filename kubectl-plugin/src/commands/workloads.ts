@@ -6,6 +6,7 @@ import { type Prose, prose } from '../base/prose.ts';
 import { reportError } from '../base/error-text.ts';
 import { escapeLine } from '../base/line.ts';
 import { UsageError } from '../base/plugin-error.ts';
+import { type Warning, writeNote } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { selectorOf } from '../cluster/resource-names.ts';
 import {
@@ -73,12 +74,14 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const showsNote = ({ readiness }: ListedWorkload): boolean =>
     format?.kind !== 'table' || format.wide || readiness === undefined;
   const absent: AbsentWorkload[] = [];
+  const shellWarnings: Warning[] = [];
   const found = namespaces
     .flatMap((facts) => {
       const managed = facts.policies.filter((each) => managerOf(each) === policy);
       const names = [policy, ...managed.map(({ metadata }) => metadata.name)];
       const steps = new StepListing(facts, listReadiness(facts, clusterPolicies), terminal.printer);
       const listed = steps.list(selector);
+      shellWarnings.push(...steps.warnOfShellRules(selector));
       if (showsAllMonitored) absent.push(...steps.listAbsent(listed));
       return withUnlistableNotes(listed, facts.policies, showsNote).filter(
         (row) => policy === undefined || row.policies.some(({ name }) => names.includes(name)),
@@ -97,6 +100,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
         `warning: ${row.kind} ${row.namespace}/${row.name}, which has no pod now: ${row.note}`,
       ),
     );
+  for (const warning of shellWarnings) writeNote(terminal, warning);
   const headers = !options.flag('no-headers');
   const width = format?.kind === 'table' && !format.wide ? terminal.screen?.widths.stdout : undefined;
   const absentNotes =

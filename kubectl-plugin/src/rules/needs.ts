@@ -5,6 +5,7 @@ import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-chan
 import { type Settings, SWITCH_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { RuleChange } from './rule-edits.ts';
+import { toRuleContainer } from './shell-policy.ts';
 
 /**
  * If at least this many containers that use `defaultRules` need the same path or pattern, it is added to `defaultRules`
@@ -40,6 +41,7 @@ export interface Need {
  * Turns the rules that would allow some violations (`needs`) into edits of a policy.
  * @param target the container whose rules are edited, or {@link OTHER_CONTAINERS} for `defaultRules`. If it is
  *   undefined, each rule goes to the container that needs it. A rule that many containers need goes to `defaultRules`.
+ *   In a policy that `--deny-shells` has written, every rule goes to `defaultRules`.
  */
 export function toChanges(
   policy: WorkloadPolicy,
@@ -50,7 +52,7 @@ export function toChanges(
   const shared = findSharedNeeds(policy, kept);
   return kept.map((need) => ({
     verb: 'allow',
-    container: target ?? (shared.has(need) ? OTHER_CONTAINERS : need.container),
+    container: toRuleContainer(policy, target ?? (shared.has(need) ? OTHER_CONTAINERS : need.container)),
     settings: need.settings,
     scope: target === OTHER_CONTAINERS ? undefined : need.scope,
   }));

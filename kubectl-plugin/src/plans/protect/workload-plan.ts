@@ -42,6 +42,8 @@ import { awaitPods } from '../rollout-wait.ts';
 import { ALL_PODS_STOP } from '../../model/rollout-progress.ts';
 import { StepRisks } from '../steps/risks.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
+import { isShellPolicy, SHARED_BY_CONTAINERS } from '../../rules/shell-policy.ts';
+import { warnOfWiderShellRule } from '../../views/advice/wider-shell-rule.ts';
 import { toSuggestion } from '../steps/suggestion.ts';
 import { awaitPolicy } from '../waits.ts';
 import {
@@ -78,7 +80,7 @@ interface Entry<Kind = AutomaticStep> {
 }
 
 export interface Rollout {
-  readonly decide: (workload: WorkloadDetails) => WorkloadStep;
+  readonly decide: (workload: Candidate) => WorkloadStep;
   /** The words that end the final report, such as "monitored" in "3 workloads are monitored". */
   readonly result: string;
   /** How many workloads replace their pods at the same time. If undefined, all do, and the command does not wait. */
@@ -175,6 +177,7 @@ export function planWorkloads(
   const notes = [
     ...toWarnings(describeRisks(planned)),
     ...planned.flatMap((entry) => warnOfStall(entry) ?? []),
+    ...planned.flatMap(warnOfShellRules),
     ...describeRecordings([...new Set(switched)]),
     ...warnOfGaps(switched),
     ...warnOfDenials(denials),
@@ -182,6 +185,14 @@ export function planWorkloads(
   ];
   const steps = [...toBatches(connection, planned, rollout), report];
   return { planned, leftOut, summary, notes, question: CONTINUE, steps };
+}
+
+/** Warns of a wider policy that denies shells too, if the step creates or enforces a policy that denies them. */
+function warnOfShellRules(entry: Entry): Warning[] {
+  const { workload } = entry;
+  if (has(entry, 'create')) return warnOfWiderShellRule(workload, 'monitor');
+  const isEnforced = has(entry, 'protect') && workload.own !== undefined && isShellPolicy(workload.own);
+  return isEnforced ? warnOfWiderShellRule(workload, 'protect') : [];
 }
 
 function suggestNextStep({ workload, step: { next } }: Entry<ManualStep>): Prose {
@@ -225,6 +236,10 @@ function remarksOn(entry: Entry): readonly string[] {
 function* describeEffects(planned: readonly Entry[], { parallel, restricts }: Rollout): Generator<string> {
   if (planned.some((entry) => has(entry, 'promote')))
     yield 'The new policies start in monitor mode. They have drift: Deny, so a file that a container has created or changed is a violation.';
+  if (planned.some((entry) => has(entry, 'create'))) {
+    yield 'A new policy starts in monitor mode. It allows the files of the images, and whatever the policies of the namespace and the cluster allow for the workload. It reports every other shell that the application starts. Entrypoints, probes, hooks and kubectl exec may still start a shell.';
+    yield SHARED_BY_CONTAINERS;
+  }
   const restricted: readonly StepAction[] = restricts === true ? ['promote', 'restrict'] : ['restrict'];
   if (planned.some((entry) => has(entry, ...restricted)))
     yield 'With --restrict, the application and kubectl exec may not start the programs that only the entrypoint, the probes and the hooks need.';
@@ -346,13 +361,16 @@ async function roll(connection: Connection, entry: Entry, rollout: Rollout): Pro
     await changeTemplate(connection.client, resource, current, wanted);
   }
   const result: PlanStep[] = steps.map((step) => ({ ...step, isRequired: true }));
+  const { created, policy } = entry.step;
+  if (created !== undefined)
+    result.push({ write: async () => await objectAt(connection, POLICIES, policy).create(created) });
   // Wait until the nodes have loaded the policy before binding. By default, a node refuses to start a container whose
   // pod names a policy that the node cannot load.
   if (has(entry, 'bind')) result.push(...awaitNodes(connection, entry));
   // A dry run creates no policy, so it normally skips the patch that binds the workload to the new policy
   // (`isDependent`). If the workload is deployed from git, the dry run still sends the patch, because doing so prints
   // what the user must change in git.
-  const isDependent = has(entry, 'promote') && object?.tool === undefined && !previewsBindings;
+  const isDependent = has(entry, 'create', 'promote') && object?.tool === undefined && !previewsBindings;
   return [...result, { write, isDependent }, ...awaitRollout(connection, entry)];
 }
 

@@ -21,6 +21,7 @@ import { PluginError } from '../../base/plugin-error.ts';
 import { policyOf } from '../../cluster/objects.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import type { RuleChange } from '../../rules/rule-edits.ts';
+import { toRuleContainer } from '../../rules/shell-policy.ts';
 import type { RequestContext, RuleUpdate } from './rule-edit.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { escapeProse } from '../../base/line.ts';
@@ -30,11 +31,12 @@ import { adviseNow } from '../../advice/present-advice.ts';
 import { listReachedPolicies } from './violation-requests.ts';
 
 /**
- * Handles a `policy allow` in which the user names what to allow. The returned function yields `change` as it is,
- * together with a check (`review`) of the edited policy. See {@link reviewAllowed} for when that check fails.
+ * Handles a `policy allow` in which the user names what to allow. The returned function yields the change, together
+ * with a check (`review`) of the edited policy. See {@link reviewAllowed} for when that check fails.
  */
-export function requestAddition(change: RuleChange): RuleUpdate['request'] {
+export function requestAddition(given: RuleChange): RuleUpdate['request'] {
   return async (context) => {
+    const change = { ...given, container: toRuleContainer(context.policy, given.container) };
     const { workload, image } = change.scope ?? {};
     const violations = (await listReachedPolicies(context))
       .flatMap((object) => policyOf(object).status?.violations ?? [])
@@ -145,7 +147,10 @@ function toFutilityError(
   );
   const isChange = option !== undefined && option.kind !== 'record';
   const command =
-    remedy ?? (isChange ? remedyCommand(policy, exec.containerName, option.settings, scope) : undefined);
+    remedy ??
+    (isChange
+      ? remedyCommand(policy, toRuleContainer(policy, exec.containerName), option.settings, scope)
+      : undefined);
   return new PluginError(escapeUnprintable(why), command && escapeProse(command));
 }
 

@@ -21,6 +21,10 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { toExceptionChange } from '../../rules/policy-exceptions.ts';
+import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
+import { describeWorkloads } from '../../model/workload-rows.ts';
+import { isShellPolicy } from '../../rules/shell-policy.ts';
+import { warnOfWiderShellRule } from '../../views/advice/wider-shell-rule.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { type Plan, reporting, saying, type Write } from '../plan.ts';
 import { describeUnknownDenials, warnOfChanges } from '../denial-preview.ts';
@@ -70,6 +74,7 @@ export async function planMode(
     mode === 'protect'
       ? await findHarm(connection, policyOrOutlineOf(current), policyOrOutlineOf(next))
       : undefined;
+  if (mode === 'protect') notes.push(...(await warnOfShellRules(connection, policyOrOutlineOf(next))));
   const write = async () => await target.update(change);
   return { notes, harm, steps: [{ write, ...reportMode(title, mode) }, wait] };
 }
@@ -84,6 +89,16 @@ async function previewProtection({ reader }: Connection, before: WorkloadPolicy,
     ...(await previewRefusalsOf(reader, after)),
     ...(await warnOfChanges(reader, [[before, after.spec]])),
   ];
+}
+
+/** Warns of a wider policy that denies the shells of the same workloads as `policy`, which begins to deny them. */
+async function warnOfShellRules({ reader }: Connection, policy: WorkloadPolicy): Promise<Note[]> {
+  if (!isShellPolicy(policy)) return [];
+  const { name, namespace } = policy.metadata;
+  const facts = await readNamespace(reader, namespace, { ...PODS_AND_OBJECTS, policies: 'optional' });
+  return describeWorkloads(facts)
+    .filter(({ own }) => own?.metadata.name === name)
+    .flatMap((workload) => warnOfWiderShellRule(workload, 'protect'));
 }
 
 /**

@@ -1,4 +1,5 @@
 // Builds the plan that `policy allow`, `policy deny` and `policy set` share.
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { hasFallback, lacksContainer } from '@runtime-enforcer/api/policy/container-coverage';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -14,6 +15,7 @@ import { refusalError, type RuleChange } from '../../rules/rule-edits.ts';
 import { listCopyChanges, warnOfChanges } from '../denial-preview.ts';
 import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
 import { describeCoverage } from './exception-notes.ts';
+import { isShellPolicy, SHARED_BY_CONTAINERS } from '../../rules/shell-policy.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { describeLost, findLost, findLostCopies, findEvidence } from './lost-violations.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
@@ -69,6 +71,9 @@ export async function planRuleUpdate(
 
   notes.push(...(await describeCoverage(connection.reader, source.holder, edit.granted)));
   notes.push(...(await warnOfRecords(connection, source, edited, reach)));
+  const allowsInAll = (each: RuleChange): boolean =>
+    isGrant(each, update) && each.container === OTHER_CONTAINERS && !each.settings.violationArguments;
+  if (isShellPolicy(policy) && request.changes.some(allowsInAll)) notes.push(SHARED_BY_CONTAINERS);
   const how = source.part === 'trial' ? ', by an exception in its trial' : ', by an exception';
   const what = `executables for ${handle.title}${handle === target ? '' : how}`;
   const entries = describeEntries(stored, effect.flattened, edit);

@@ -2,6 +2,8 @@
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import type { Printer } from '../../base/line.ts';
+import type { Warning } from '../../base/terminal.ts';
+import { warnOfDoubleShellRules } from '../../views/advice/wider-shell-rule.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import type { AbsentWorkload } from '../../forecast/absent-workloads.ts';
 import { formatStep, type ListedStep } from '../../forecast/readiness-report.ts';
@@ -90,6 +92,11 @@ export class StepListing {
         };
         return verdict === undefined ? listed : { ...listed, readiness: verdict.readiness };
       });
+  }
+
+  /** Warns of each workload whose shells are denied both by its own policy and by a wider policy. */
+  warnOfShellRules(selector?: LabelSelector): Warning[] {
+    return warnOfDoubleShellRules(this.#workloads.filter((each) => isSelected(each, selector)));
   }
 
   /**

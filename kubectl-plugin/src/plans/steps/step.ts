@@ -1,6 +1,7 @@
 // A step is what the plugin suggests doing next for one workload, for example in the column NEXT STEP. It stays a typed
 // value while choice.ts or waiting-choice.ts chooses it and risks.ts checks it. suggestion.ts then picks its command.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -26,7 +27,7 @@ export type Step =
   /** Without `proposal`, the workload's own proposal is reviewed. */
   | { readonly kind: 'review'; readonly proposal?: string }
   | { readonly kind: 'exportProposal'; readonly restricts: boolean }
-  | { readonly kind: 'showPolicy'; readonly policy: string }
+  | { readonly kind: 'showPolicy' | 'record'; readonly policy: string }
   /** `tool` deploys the workload from git. If it is set, the command only exports the policy for a commit. */
   | { readonly kind: 'bind'; readonly policy: string; readonly tool: string | undefined }
   | ({ readonly kind: 'protect' } & ProtectOptions)
@@ -94,6 +95,8 @@ interface ProtectOptions {
   readonly mode?: PolicyMode | undefined;
   readonly restricts?: boolean;
   readonly ignoresGaps?: boolean;
+  readonly deniesShells?: boolean;
+  readonly records?: boolean;
 }
 
 /** Returns the commands of a step in the order in which they are run. A step that only waits has none. */
@@ -123,6 +126,10 @@ export function listCommands(step: Step, subject: StepSubject): readonly Command
       return [toExportCommand(proposal, namespace, toProtectFlags(step))];
     case 'showPolicy':
       return [plugin`policy show ${step.policy} -n ${namespace}`];
+    case 'record':
+      return [
+        plugin`policy set ${step.policy} ${OTHER_CONTAINERS} violationArguments=Record -n ${namespace}`,
+      ];
     case 'bind':
       return [findBindingStep({ operand, tool: step.tool }, { name: step.policy, namespace }).command];
     case 'protect':
@@ -154,9 +161,17 @@ export function listCommands(step: Step, subject: StepSubject): readonly Command
   }
 }
 
-function toProtectFlags({ mode, restricts, ignoresGaps }: ProtectOptions): string[] {
+export function toProtectFlags({
+  mode,
+  restricts,
+  ignoresGaps,
+  deniesShells,
+  records,
+}: ProtectOptions): string[] {
   const flags = mode === undefined ? [] : ['--mode', mode];
   if (restricts === true) flags.push('--restrict');
+  if (deniesShells === true) flags.push('--deny-shells');
+  if (records === true) flags.push('--record');
   if (ignoresGaps === true) flags.push('--ignore-gaps');
   return flags;
 }

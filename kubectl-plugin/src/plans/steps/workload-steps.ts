@@ -14,6 +14,7 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { type Denial, forecastSwitch, stopsContainer } from '../../forecast/forecast.ts';
 import { Namespace } from '../../model/namespace.ts';
 import { isReported } from '@runtime-enforcer/api/status/nodes/confirmation';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type LabelSelector, matchesLabels } from '@runtime-enforcer/kube/label-selector';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { shortList } from '../../output/named.ts';
@@ -27,16 +28,26 @@ import { clusterNowMs } from '../../base/cluster-clock.ts';
 import type { Step } from './step.ts';
 
 /**
- * One action for a workload. `restrict` adds rules on callers and arguments to its policy, and `wait` waits for a
- * rollout that has already begun. `protect` and `monitor` set the mode of the policy.
+ * One action for a workload. `create` writes a policy that denies shells, `restrict` adds rules on callers and arguments
+ * to its policy, and `wait` waits for a rollout that has already begun. `protect` and `monitor` set the policy's mode.
  */
-export type StepAction = 'promote' | 'restrict' | 'bind' | 'wait' | 'protect' | 'monitor' | 'unbind';
+export type StepAction =
+  | 'create'
+  | 'promote'
+  | 'restrict'
+  | 'bind'
+  | 'wait'
+  | 'protect'
+  | 'monitor'
+  | 'unbind';
 
 export interface AutomaticStep {
   readonly kind: 'automatic';
   /** The actions, in the order in which they are taken. */
   readonly actions: readonly StepAction[];
   readonly policy: string;
+  /** The policy that the action `create` writes. */
+  readonly created?: KubeObject;
   /** Short phrases that the user should read before confirming. They fill the table's column LOOK AT. */
   readonly remarks: readonly string[];
   /** Warnings about what the command will do to this workload. They are printed below the table of the preview. */
@@ -303,7 +314,11 @@ function findBindStep(workload: WorkloadDetails, policy: WorkloadPolicy): Worklo
   return manual(obstacle, isBindable ? findBinding(workload) : undefined);
 }
 
-function findBindObstacle({ row, object, implicit }: WorkloadDetails, policy: WorkloadPolicy) {
+/** Returns the reason why the plugin cannot bind the workload to the policy, or undefined if it can. */
+export function findBindObstacle(
+  { row, object, implicit }: WorkloadDetails,
+  policy: WorkloadPolicy,
+): string | undefined {
   if (!implicit.every(isReadable)) return 'a policy of the namespace cannot be read';
   if (object === undefined)
     return 'this command binds only an existing Deployment, StatefulSet, DaemonSet or CronJob';

@@ -68,7 +68,13 @@ export function createActionHandlers(target: ActionTarget, terminal: Pick<Termin
   const listRunning = (): RunningAction[] =>
     [...runs].flatMap(([id, { action, progress, hasEnded }]) =>
       action.kind === 'protectWorkloads' && !hasEnded
-        ? { id, mode: action.mode, workloads: action.workloads.length, ...progress }
+        ? {
+            id,
+            mode: action.mode,
+            ...(action.deniesShells && { deniesShells: true }),
+            workloads: action.workloads.length,
+            ...progress,
+          }
         : [],
     );
   return { handlers, listRunning };

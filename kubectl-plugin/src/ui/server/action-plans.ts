@@ -29,6 +29,7 @@ import {
   planWorkloads,
   RESULTS,
 } from '../../plans/protect/workload-plan.ts';
+import { findShellStep } from '../../plans/protect/shell-policy-step.ts';
 import { findStep } from '../../plans/steps/workload-steps.ts';
 import { planExceptionRemoval } from '../../plans/rules/withdrawal.ts';
 import { classifyRequest } from '../../rules/cluster-trial.ts';
@@ -209,7 +210,7 @@ async function planPause(
 
 async function planSelection(
   connection: Connection,
-  { workloads: selected, mode }: Extract<Action, { kind: 'protectWorkloads' }>,
+  { workloads: selected, mode, deniesShells = false }: Extract<Action, { kind: 'protectWorkloads' }>,
   { note, printer }: Terminal,
 ): Promise<PagePlan> {
   const found: Candidate[] = [];
@@ -228,7 +229,8 @@ async function planSelection(
     summary: _,
     ...plan
   } = planWorkloads(connection, found, {
-    decide: (workload) => findStep(workload, mode),
+    decide: (workload) =>
+      deniesShells ? findShellStep(workload, { mode, records: false }) : findStep(workload, mode),
     result: RESULTS[mode],
     parallel: DEFAULT_PARALLEL,
     previewsBindings: true,

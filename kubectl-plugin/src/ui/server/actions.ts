@@ -87,7 +87,8 @@ const CHECKS = {
   /** Ends the temporary monitor mode of all namespaces of the cluster policy `name`. */
   endClusterPause: object({ name: objectName() }, {}),
   promote: object({ ...place, mode }, { restrict: flag }),
-  protectWorkloads: object({ workloads, mode }, {}),
+  /** `deniesShells` is the option `--deny-shells` of `protect workloads`. */
+  protectWorkloads: object({ workloads, mode }, { deniesShells: flag }),
   setMode: object({ ...place, mode }, {}),
   bind: object({ ...place, workload: argument }, {}),
   acknowledge: object({ policies: violations, reason }, {}),
@@ -166,6 +167,7 @@ export interface Outcome {
 export interface RunningAction extends Progress {
   readonly id: string;
   readonly mode: PolicyMode;
+  readonly deniesShells?: boolean;
   readonly workloads: number;
 }
 

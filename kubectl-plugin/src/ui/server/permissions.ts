@@ -51,7 +51,10 @@ function writesOf(action: Action): readonly Access[] {
       if (action.mode === 'protect')
         return [{ verb: 'update', resource: POLICIES, namespace: first.namespace }];
       const resource = WORKLOADS.find(({ kind }) => kind === first.kind);
-      return resource ? [{ verb: 'patch', resource, ...first }] : [];
+      const writes: Access[] = resource ? [{ verb: 'patch', resource, ...first }] : [];
+      if (action.deniesShells)
+        writes.push({ verb: 'create', resource: POLICIES, namespace: first.namespace });
+      return writes;
     }
     case 'removeEntry':
     case 'setMode':

@@ -25,6 +25,7 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Line } from '../../base/line.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
+import { toRuleContainer } from '../../rules/shell-policy.ts';
 import { adviseNow } from '../../advice/present-advice.ts';
 import { isTruncatedName } from '@runtime-enforcer/api/resources/workload';
 import { findBuiltInWorkload } from '../../cluster/workloads.ts';
@@ -58,7 +59,7 @@ export function settingsCommand(
   scope: NarrowScope | undefined,
   reason = reasonFor(settings),
 ): Command {
-  const command = remedyCommand(policy, container, settings, scope);
+  const command = remedyCommand(policy, toRuleContainer(policy, container), settings, scope);
   const isException = scope !== undefined || managerOf(policy) !== undefined;
   return isException ? command.with('--reason', reason) : command;
 }
@@ -136,7 +137,7 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
   const written = (added: Settings) => settingsCommand(policy, exec.containerName, added, scope);
   if (extent === 'cluster') return clusterRecordingCommand(managerOf(policy) ?? '');
   if (extent !== undefined)
-    return remedyCommand(policy, exec.containerName, settings, scope).with(
+    return remedyCommand(policy, toRuleContainer(policy, exec.containerName), settings, scope).with(
       '--reason',
       reasonFor(settings),
       '--for',

@@ -6,7 +6,11 @@ import { fetchOutcome, stopRun } from '../plugin-client.ts';
 import { capitalize } from './elements.tsx';
 
 /** The names of the two actions for selected workloads, by the mode that they lead to. */
-export const BULK_LABELS = { monitor: 'Try own allow-list', protect: 'Enforce own allow-list' } as const;
+export const BULK_LABELS = {
+  shells: 'Try denying shells',
+  monitor: 'Try own allow-list',
+  protect: 'Enforce own allow-list',
+} as const;
 
 const RESULT_MS = 20_000;
 
@@ -47,7 +51,7 @@ export function failureLines({ plan, notes, output, error }: Outcome): readonly 
 
 /** Shows an action that was started in another tab or before a reload, and passes its outcome to `onEnd`. */
 export function OtherRun({ run, onEnd }: { run: RunningAction; onEnd: (outcome: Outcome) => void }) {
-  const { id, mode, workloads, line } = run;
+  const { id, mode, deniesShells, workloads, line } = run;
   useEffect(() => {
     // If the request fails, the request for the view fails too, and the page shows that error.
     fetchOutcome(id)
@@ -57,7 +61,7 @@ export function OtherRun({ run, onEnd }: { run: RunningAction; onEnd: (outcome: 
   return (
     <div class="callout blue spread" role="group" aria-label="Running action">
       <p>
-        <strong>{`"${BULK_LABELS[mode]}" is still running for ${counted(workloads, 'workload')}.`}</strong>{' '}
+        <strong>{`"${BULK_LABELS[deniesShells ? 'shells' : mode]}" is still running for ${counted(workloads, 'workload')}.`}</strong>{' '}
         {line}
       </p>
       <button onClick={() => stopRun(id)}>Stop</button>

@@ -78,6 +78,7 @@ export function WorkloadCard({ paged }: { paged: Paged<ShownWorkload> }) {
             Select all {paged.total.toLocaleString('en')}
           </button>
         )}
+        <DenyShells workloads={selection.rows} />
         <ProtectWorkloads workloads={selection.rows} />
       </SelectionBar>
     </Card>
@@ -248,14 +249,31 @@ export function Unbound({ namespace, kind, name, unboundPolicy }: ShownWorkload)
   );
 }
 
-/** Renders two buttons that run `protect workloads` for the given workloads: in monitor mode, and in protect mode. */
-export function ProtectWorkloads({ workloads: rows }: { workloads: readonly WorkloadRef[] }) {
+function toSelected(rows: readonly WorkloadRef[]) {
   const workloads = rows.map(({ namespace, kind, name }) => ({ namespace, kind, name }));
   const [first] = workloads;
-  const subject =
-    first && workloads.length === 1
-      ? `of ${first.kind}/${first.name}`
-      : `of ${counted(workloads.length, 'workload')}`;
+  const title =
+    first && workloads.length === 1 ? `${first.kind}/${first.name}` : counted(workloads.length, 'workload');
+  return { workloads, title };
+}
+
+/** Renders a button that runs `protect workloads --deny-shells` for the given workloads. */
+export function DenyShells({ workloads: rows }: { workloads: readonly WorkloadRef[] }) {
+  const { workloads, title } = toSelected(rows);
+  return (
+    <ActionButton
+      label={BULK_LABELS.shells}
+      subject={`in ${title}`}
+      action={{ kind: 'protectWorkloads', workloads, mode: 'monitor', deniesShells: true }}
+      explanation="This gives each workload its own policy in monitor mode, and binds the workload to that policy, which replaces its pods. The policy allows the files of the images, and reports every unlisted shell command of the application. Its rules apply to all containers of the pods, including sidecars."
+    />
+  );
+}
+
+/** Renders two buttons that run `protect workloads` for the given workloads: in monitor mode, and in protect mode. */
+export function ProtectWorkloads({ workloads: rows }: { workloads: readonly WorkloadRef[] }) {
+  const { workloads, title } = toSelected(rows);
+  const subject = `of ${title}`;
   return (
     <>
       <ActionButton
@@ -268,7 +286,7 @@ export function ProtectWorkloads({ workloads: rows }: { workloads: readonly Work
         label={BULK_LABELS.protect}
         subject={subject}
         action={{ kind: 'protectWorkloads', workloads, mode: 'protect' }}
-        explanation="This switches the policy of each workload to protect mode, which denies every program that is not on its allow-list. A workload is left out if it has violations that protect mode would deny."
+        explanation="This switches the policy of each workload to protect mode, which denies every program and shell command that the policy does not allow. A workload is left out if it has violations that protect mode would deny."
       />
     </>
   );

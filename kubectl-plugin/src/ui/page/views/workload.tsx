@@ -5,6 +5,7 @@ import { NextSteps, ViolationTable } from '../components/violation-table.tsx';
 import {
   AllowList,
   CommonPolicies,
+  DenyShells,
   describeNote,
   MonitorBadge,
   PauseButton,
@@ -18,6 +19,7 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
   const { namespace, kind, name, state, policies } = workload;
   const reporting = policies.length > 0 ? 'complete' : 'noPolicy';
   const hasStep = !['none', 'protect'].includes(workload.allowList);
+  const lacksPolicy = state !== 'exempt' && ['none', 'learning'].includes(workload.allowList);
   const canDeny = workload.openUntil !== undefined || policies.some(({ mode }) => mode !== 'monitor');
   const isManaged = policies.some(({ role, mode }) => role === 'cluster' && mode !== 'monitor');
   return (
@@ -34,6 +36,7 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
         }
       >
         {canDeny && <PauseButton namespace={namespace} workload={{ kind, name }} isManaged={isManaged} />}
+        {lacksPolicy && <DenyShells workloads={[workload]} />}
         {hasStep && <ProtectWorkloads workloads={[workload]} />}
       </Heading>
       <Unbound {...workload} />

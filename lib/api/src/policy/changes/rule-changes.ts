@@ -59,6 +59,8 @@ export interface RulesDifference extends Readonly<Partial<Record<SettingName | '
   readonly common: number;
   /** The changes of `allowedPatterns`, if there are any. */
   readonly patterns?: { readonly added: readonly PathPattern[]; readonly removed: readonly PathPattern[] };
+  /** The `allowedShellCommands` that only the old rules have, if there are any. */
+  readonly removedShellCommands?: readonly string[];
 }
 
 /** Returns the containers that differ, sorted by name. */
@@ -84,6 +86,12 @@ export function compareRules(from: RulesByContainer, to: RulesByContainer): read
     const common = (before?.executables.allowed.length ?? 0) - removed.length;
     const difference: Writable<RulesDifference> = { containerName, container, added, removed, common };
     if (hasPatterns) difference.patterns = patterns;
+    const commands = compareLists(
+      before?.executables.allowedShellCommands,
+      after?.executables.allowedShellCommands,
+    );
+    if (after !== undefined && commands.removed.length > 0)
+      difference.removedShellCommands = commands.removed;
     return [{ ...difference, ...Object.fromEntries(settings) }];
   });
 }
