@@ -17,6 +17,7 @@ import { createClusterLearner } from '../learning/cluster-learner.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
 import type { GateFiles } from '../gate/gate-files.ts';
 import { GateKeeper } from '../gate/gate-keeper.ts';
+import { GateMarks } from '../gate/gate-marks.ts';
 import type { AgentStatus } from '../node/agent-status.ts';
 import type { KernelHandles } from '../node/kernel-side.ts';
 import { NodeAgent } from '../node/node-agent.ts';
@@ -241,9 +242,17 @@ export function createClusterAgent(parts: {
       ownPod: cluster.ownPod,
       failOpen: options.failOpen,
       listPolicies: (keys) => watch.catalog.listForGate(keys),
-      isEnforced: (containerId) => binder.container(containerId)?.state === 'enforced',
       isOverridden: () => enforcer.override() !== 'none',
       beforeFirstList: handover && parts.beforeGateConnects,
+      log,
+      failures,
+    });
+  const gateMarks =
+    cluster.gate &&
+    parts.gateFiles &&
+    new GateMarks({
+      files: parts.gateFiles,
+      isEnforced: (containerId) => binder.container(containerId)?.state === 'enforced',
       log,
       failures,
     });
@@ -267,7 +276,8 @@ export function createClusterAgent(parts: {
   // The period would only keep the agent's pod ready for longer while the binding hangs.
   const graceMs = parts.isTakingBack === true ? 0 : BINDING_GRACE_MS;
   const connect = (unmarked: NriHandlers): NriPlugin => {
-    const handlers = gateKeeper?.withMarks(unmarked) ?? unmarked;
+    const marked = gateMarks?.observe(unmarked) ?? unmarked;
+    const handlers = gateKeeper?.observe(marked) ?? marked;
     const observed: NriHandlers = {
       ...handlers,
       async synchronize(...list) {
@@ -371,6 +381,7 @@ export function createClusterAgent(parts: {
       stopped.resolve(undefined);
       await Promise.all([eventRenewal.stop(), comparison.stop(), watch.stop(), pods.stop()]);
       await Promise.all([identities.stop(), initRuns.stop()]);
+      gateMarks?.stop();
       await Promise.all([node.stop(), store.stop(), gateKeeper?.stop()]);
       await learner?.stop();
       await Promise.all([gateReports?.stop(), notices.stop()]);

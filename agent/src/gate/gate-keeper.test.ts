@@ -37,7 +37,6 @@ async function startKeeper(first: object) {
       if (keys === undefined) return [policy, OTHER];
       return keys.has(KEY) ? [policy] : [];
     },
-    isEnforced: () => false,
     isOverridden: () => false,
     log: fakeReporting().log,
     failures: (place) => expect.fail(`the keeper failed in ${place}`),
@@ -46,7 +45,7 @@ async function startKeeper(first: object) {
     await keeper.stop();
     await rm(root, { recursive: true });
   });
-  const handlers = keeper.withMarks({ synchronize: () => Promise.resolve() } as unknown as NriHandlers);
+  const handlers = keeper.observe({ synchronize: () => Promise.resolve() } as unknown as NriHandlers);
   await handlers.synchronize([], [], { name: 'containerd', version: 'v2.1.9', requestTimeoutMs: 2_000 });
   handlers.connected?.();
   const list = () => readFile(join(root, 'var/lib/runtime-enforcer/gate/list'), 'utf8');

@@ -1,5 +1,4 @@
-// What the owner of a node does for the gate: it marks each creation and start that it allows, and keeps the gate's
-// list equal to the policies.
+// Keeps the gate's list, which says which containers must wait for an agent, equal to the policies.
 
 import { hash } from 'node:crypto';
 import type { Steps } from '@runtime-enforcer/api/base/steps';
@@ -17,11 +16,6 @@ import type { GateFiles } from './gate-files.ts';
 const DEBOUNCE_MS = 500;
 /** How often the list is computed without such a change, if it has exceptions that end by themselves. */
 const REFRESH_MS = 60_000;
-/**
- * If the agent stays connected this long, the gate's time limit ends although no container has started. The refused pod
- * may have been deleted, and the gate would otherwise be open from the beginning of the next outage.
- */
-const STEADY_MS = 60_000;
 /** Kubernetes appends this many random characters to the name of a DaemonSet's pod. */
 const POD_SUFFIX_CHARACTERS = 5;
 
@@ -35,8 +29,6 @@ interface GateKeeperParts {
   readonly failOpen: boolean;
   /** Returns the policies with these keys, or all. Returns undefined if the API server has not listed them yet. */
   readonly listPolicies: (keys?: ReadonlySet<string>) => Steps<readonly GatedPolicy[] | undefined>;
-  /** Whether the agent has bound the container to a policy. */
-  readonly isEnforced: (containerId: string) => boolean;
   /** Whether `agent override` has suspended the policies of the node. */
   readonly isOverridden: () => boolean;
   /** Delays the node's first list. The gate connects to the runtime as soon as a list exists. */
@@ -56,8 +48,6 @@ export class GateKeeper {
   #listed: Map<string, GatedPolicy> | undefined;
   /** The keys of the policies that have changed since the last update. `undefined` stands for any other change. */
   #changes = new Set<string | undefined>();
-  #steadyTimer: NodeJS.Timeout | undefined;
-  #isFailing = false;
 
   constructor(parts: GateKeeperParts) {
     this.#parts = parts;
@@ -80,60 +70,26 @@ export class GateKeeper {
     this.#task.schedule(DEBOUNCE_MS);
   }
 
-  /** Returns handlers that call the given ones, and mark what those have allowed. */
-  withMarks(handlers: NriHandlers): NriHandlers {
-    const { files, isEnforced } = this.#parts;
-    const resetTimeLimit = (): void => this.#attempt(() => files.resetTimeLimit());
+  /** Returns handlers that call the given ones, and update the list whenever the agent has connected to the runtime. */
+  observe(handlers: NriHandlers): NriHandlers {
     return {
       ...handlers,
       synchronize: (pods, containers, runtime) => {
         this.#isRuntimeRobust = runtime.survivesBrokenPlugin === true;
-        this.#attempt(() => files.mark('connected'));
         return handlers.synchronize(pods, containers, runtime);
       },
-      createContainer: async (pod, container, budgetMs) => {
-        await handlers.createContainer(pod, container, budgetMs);
-        this.#attempt(() => files.mark(`create ${container.id}`));
-      },
-      startContainer: async (pod, container, deadline) => {
-        await handlers.startContainer(pod, container, deadline);
-        this.#attempt(() => files.mark(`start ${container.id}`));
-        if (isEnforced(container.id)) resetTimeLimit();
-      },
       connected: () => {
-        this.#steadyTimer = setTimeout(resetTimeLimit, STEADY_MS).unref();
         this.#changes.add(undefined);
         this.#task.schedule(0);
         handlers.connected?.();
-      },
-      disconnected: (reason) => {
-        clearTimeout(this.#steadyTimer);
-        handlers.disconnected?.(reason);
       },
     };
   }
 
   /** Stops updating the list. The list stays, because the gate needs it while no agent runs. */
   async stop(): Promise<void> {
-    clearTimeout(this.#steadyTimer);
     this.#stopped.abort();
     await this.#task.stop();
-  }
-
-  /** Writes one of the gate's files. A failure must not fail the container, which the agent has already allowed. */
-  #attempt(write: () => void): void {
-    try {
-      write();
-      this.#isFailing = false;
-    } catch (err) {
-      this.#parts.failures('gate');
-      if (!this.#isFailing)
-        this.#parts.log.error(
-          { err },
-          'failed to write to /run, so protected containers start unchecked if this agent stops answering',
-        );
-      this.#isFailing = true;
-    }
   }
 
   async #update(): Promise<void> {

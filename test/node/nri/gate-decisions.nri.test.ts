@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { readFile, rm, stat, truncate } from 'node:fs/promises';
-import { GateKeeper } from '@runtime-enforcer/agent/gate/gate-keeper';
+import { GateMarks } from '@runtime-enforcer/agent/gate/gate-marks';
 import { ContainerRefusedError, type NriHandlers } from '@runtime-enforcer/agent/nri/handlers';
 import { createNriPlugin } from '@runtime-enforcer/agent/nri/plugin';
 import { selectAmong, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
@@ -44,21 +44,8 @@ const ignore = (): void => undefined;
 /** Connects the agent's NRI plugin and its marks. Only the decision about each container is the test's. */
 async function connectAgent(node: GateNode, runtime: NriRuntime, overrides: Partial<NriHandlers> = {}) {
   const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
-  const keeper = new GateKeeper({
-    files: node.files,
-    gate: { maxWaitMs: 600_000, isOnHost: true, exemptNamespaces: [] },
-    ownPod: undefined,
-    failOpen: false,
-    *listPolicies() {
-      yield;
-      return undefined;
-    },
-    isEnforced: () => true,
-    isOverridden: () => false,
-    log,
-    failures: ignore,
-  });
-  const handlers = keeper.withMarks({
+  const marks = new GateMarks({ files: node.files, isEnforced: () => true, log, failures: ignore });
+  const handlers = marks.observe({
     synchronize: () => Promise.resolve(),
     createContainer: ignore,
     startContainer: () => Promise.resolve(),
@@ -76,7 +63,8 @@ async function connectAgent(node: GateNode, runtime: NriRuntime, overrides: Part
     counters: { increment: ignore },
   });
   const stop = async (): Promise<void> => {
-    await Promise.all([plugin.stop(), keeper.stop()]);
+    marks.stop();
+    await plugin.stop();
   };
   onTestFinished(stop);
   const registrations = countRegistrations(runtime);
