@@ -44,7 +44,7 @@ if (import.meta.main) {
   if (!process.argv.includes('--check')) {
     for (const [file, text] of generateFiles()) writeFileSync(file, text);
   } else if (!isGeneratedCodeCurrent()) {
-    console.error('agent/src/nri/gen/ is not current: run `node agent/src/nri/generate.ts`');
+    console.error('agent/src/nri/gen/ is not current: run `npm run generate`');
     process.exitCode = 1;
   }
 }

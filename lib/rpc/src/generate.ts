@@ -46,7 +46,7 @@ if (import.meta.main) {
     if (!process.argv.includes('--check')) {
       writeFileSync(file, text);
     } else if (readFileSync(file, 'utf8') !== text) {
-      console.error(`lib/rpc/src/${name} is not current: run \`node lib/rpc/src/generate.ts\``);
+      console.error(`lib/rpc/src/${name} is not current: run \`npm run generate\``);
       process.exitCode = 1;
     }
   }
