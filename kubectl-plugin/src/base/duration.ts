@@ -4,20 +4,23 @@ import { UsageError } from './plugin-error.ts';
 
 const SHOWN_UNITS = ['d', 'h', 'm', 's'] as const;
 
-/** Parses `90s`, `1h30m`, `2d` or bare seconds to milliseconds. Throws a UsageError that names `flag`. */
-export function parseDuration(text: string, flag: string): number {
-  const ms = parseWithUnits(/^\d+$/.test(text) ? `${text}s` : text);
-  if (ms !== undefined) return ms;
-  throw new UsageError(`${flag}: invalid duration ${quote(text)}; expected a value such as 90s, 1h30m or 7d`);
-}
+const BARE_NUMBER = /^\d+$/;
 
 /**
- * Throws a UsageError if a duration is a bare number other than 0. It is for options that are usually given in minutes
- * or days, so that seconds are unlikely to be meant.
+ * Parses `90s`, `1h30m`, `2d` or `0` to milliseconds. Any other number needs a unit, because a user who writes `14` may
+ * mean days. Throws a UsageError that names `flag`.
  */
-export function requireUnit(text: string | undefined, flag: string): void {
-  if (text !== undefined && /^\d+$/.test(text) && Number(text) > 0)
+export function parseDuration(text: string, flag: string): number {
+  if (BARE_NUMBER.test(text) && Number(text) > 0)
     throw new UsageError(`${flag}: ${text} has no unit; write ${text}s, ${text}m, ${text}h or ${text}d`);
+  return parseTimeout(text, flag);
+}
+
+/** Like {@link parseDuration}, but takes a number without a unit as seconds, as kubectl's `--request-timeout` does. */
+export function parseTimeout(text: string, flag: string): number {
+  const ms = parseWithUnits(BARE_NUMBER.test(text) ? `${text}s` : text);
+  if (ms !== undefined) return ms;
+  throw new UsageError(`${flag}: invalid duration ${quote(text)}; expected a value such as 90s, 1h30m or 7d`);
 }
 
 /**

@@ -14,7 +14,7 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
 import { kubectl } from '../base/command.ts';
 import { prose } from '../base/prose.ts';
-import { parseDuration } from '../base/duration.ts';
+import { parseTimeout } from '../base/duration.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import {
   type CredentialProgram,
@@ -178,7 +178,7 @@ function credentialsOf(
 
 /** Returns `--request-timeout` in milliseconds, or undefined if the option is unset or 0. */
 function timeoutOf({ requestTimeout }: KubeFlags): number | undefined {
-  const given = requestTimeout === undefined ? 0 : parseDuration(requestTimeout, '--request-timeout');
+  const given = requestTimeout === undefined ? 0 : parseTimeout(requestTimeout, '--request-timeout');
   return given > 0 ? given : undefined;
 }
 

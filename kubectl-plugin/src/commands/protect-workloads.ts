@@ -5,7 +5,6 @@ import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { plugin, toNamespaceWords } from '../base/command.ts';
 import { type Prose, prose } from '../base/prose.ts';
-import { requireUnit } from '../base/duration.ts';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { CommandLineError, UsageError } from '../base/plugin-error.ts';
 import {
@@ -183,7 +182,6 @@ async function previewStarts({ reader }: Connection, { planned }: WorkloadPlan):
  */
 export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
   const mode = relaxedModeOf(options);
-  requireUnit(options.text('for'), '--for');
   const opening = readMonitorRequest(options);
   if (opening && operands.length === 0)
     throw new CommandLineError(

@@ -2,7 +2,7 @@ import type { NamespaceSelector } from '@runtime-enforcer/api/resources/cluster-
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
-import { parseDuration, requireUnit } from '../base/duration.ts';
+import { parseDuration } from '../base/duration.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import {
   type CommandContext,
@@ -51,7 +51,6 @@ export const unprotectCluster = createWriteCommand(PROTECTING, async ({ connect 
   const mode = relaxedModeOf(options);
   const dropsTrial = options.flag('trial');
   const allowsShells = options.flag('restrict');
-  requireUnit(options.text('for'), '--for');
   const pause = readMonitorRequest(options);
   if (pause !== undefined) {
     if (dropsTrial || allowsShells)
@@ -72,7 +71,6 @@ export const unprotectCluster = createWriteCommand(PROTECTING, async ({ connect 
  */
 export const unprotectNamespaces: RunCommand = async (context, operands, options) => {
   const names = [...new Set(operands.map(namespaceName))];
-  requireUnit(options.text('for'), '--for');
   const opening = readMonitorRequest(options);
   const waits = opening !== undefined || relaxedModeOf(options) !== undefined;
   return await createWriteCommand({ ...PROTECTING, waits }, async ({ connect }) => {
@@ -123,7 +121,6 @@ function readReadyAfter(options: CommandOptions): Protection['readyAfter'] {
     throw new UsageError(
       '--ready-after cannot be combined with --selector or --convert, because it checks only the pods that the policy has already monitored. Run the command with --selector or --convert first',
     );
-  requireUnit(text, '--ready-after');
   return { text, ms: parseDuration(text, '--ready-after') };
 }
 

@@ -4,7 +4,7 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { prose, toKey } from '../base/prose.ts';
 import { escapeLine, escapeProse, type Line } from '../base/line.ts';
-import { parseDuration } from '../base/duration.ts';
+import { parseTimeout } from '../base/duration.ts';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
@@ -60,7 +60,7 @@ export function createWriteCommand(
     if (dryRun !== 'none' && dryRun !== 'client' && dryRun !== 'server')
       throw new UsageError('invalid --dry-run, expected "none", "client" or "server"');
     const timeout = options.text('timeout') ?? defaults.timeout;
-    parseDuration(timeout, '--timeout');
+    parseTimeout(timeout, '--timeout');
     const connect = async () => {
       const connection = await context.connect();
       const client = dryRun === 'none' ? connection.client : withDryRun(connection.client);
@@ -204,7 +204,7 @@ async function runBatch(
 
 async function wait(terminal: Terminal, { check }: Wait, timeout: string): Promise<void> {
   let shown = '';
-  const done = await poll(parseDuration(timeout, '--timeout'), async (attempt) => {
+  const done = await poll(parseTimeout(timeout, '--timeout'), async (attempt) => {
     const progress = await check(attempt);
     if ('done' in progress || attempt.isLast) note(terminal, progress.notes);
     if ('done' in progress) return progress.done;

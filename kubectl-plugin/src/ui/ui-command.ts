@@ -4,7 +4,7 @@ import type { Connection } from '../cluster/connection.ts';
 import type { KubeFlags } from '../cluster/kube-flags.ts';
 import { ignoreForbidden, POLICIES } from '../cluster/objects.ts';
 import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
-import { parseDuration } from '../base/duration.ts';
+import { parseTimeout } from '../base/duration.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import { createActionHandlers } from './server/action-handlers.ts';
@@ -92,7 +92,7 @@ function readOptions(options: CommandOptions): { readonly port: number; readonly
   const port = options.text('port') ?? '0';
   if (!/^\d+$/.test(port) || Number(port) > MAX_PORT)
     throw new UsageError(`--port: expected a number from 0 to ${MAX_PORT}`);
-  const idleMs = parseDuration(options.text('idle-timeout') ?? '15m', '--idle-timeout');
+  const idleMs = parseTimeout(options.text('idle-timeout') ?? '15m', '--idle-timeout');
   if (idleMs > MAX_IDLE_MS) throw new UsageError('--idle-timeout: expected at most 7d, or 0 for none');
   return { port: Number(port), idleMs };
 }
