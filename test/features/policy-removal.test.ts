@@ -1,6 +1,7 @@
 // Tests when `unprotect cluster` and `unprotect namespace` delete a policy.
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
+import { withSpec } from '../../kubectl-plugin/src/cluster/objects.ts';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
 
 describe.each(['cluster', 'namespace shop'])('without a terminal, unprotect %s', (scope) => {
@@ -28,6 +29,28 @@ describe.each(['cluster', 'namespace shop'])('without a terminal, unprotect %s',
     await cluster.run(`unprotect ${scope} --mode monitor`);
     await cluster.run(`unprotect ${scope} --yes`);
     expect(find()).toBeUndefined();
+  });
+
+  const executables = { imageFiles: 'All', allowed: [], denied: ['/usr/bin/curl'] };
+  it.each<object>(
+    scope === 'cluster'
+      ? [{ executables }, { trial: { executables } }]
+      : [{ defaultRules: { executables } }, { rulesByContainer: { app: { executables } } }],
+  )('needs --yes to delete a policy with %j', async (written) => {
+    const { cluster, find } = await startProtected();
+    const stored = find() ?? expect.unreachable();
+    await cluster.apply(withSpec(stored, written));
+    await cluster.untilQuiet();
+
+    const { code, stderr } = await cluster.tryRun(`unprotect ${scope}`);
+    expect([code, stderr]).toEqual([1, expect.stringContaining('pass --yes')]);
+    expect(find()?.['spec']).toMatchObject(written);
+  });
+
+  it('deletes a policy with the rules of --restrict', async () => {
+    const cluster = await startCluster();
+    await cluster.run(`protect ${scope} --restrict`);
+    expect(await cluster.run(`unprotect ${scope}`)).toContain('Successfully deleted');
   });
 
   it('deletes a policy that has neither exceptions nor violations', async () => {

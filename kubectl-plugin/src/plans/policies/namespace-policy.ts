@@ -6,6 +6,7 @@ import { type ContainerRules, withExecutables } from '@runtime-enforcer/api/reso
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { recordOf } from '../../base/kube-types.ts';
 import { policyOf, withSpec } from '../../cluster/objects.ts';
 import { kernelPaths, volumeMounts } from '../../model/pod-volumes.ts';
 import type { Namespace } from '../../model/namespace.ts';
@@ -90,6 +91,18 @@ export function toAllPods(policy: KubeObject, namespace: Namespace): KubeObject 
       Array.from(spec.rulesByContainer, ([name, rules]) => [name, convert(rules)]),
     ),
   });
+}
+
+/**
+ * Whether a policy or a cluster policy has exceptions, rules for single containers, or lists, none of which `protect`
+ * would write again. The spec is not validated, so that a policy which cannot be parsed counts too.
+ */
+export function hasWrittenRules(policy: KubeObject): boolean {
+  const spec = recordOf(policy['spec']);
+  if (Object.keys(recordOf(spec['rulesByContainer'])).length > 0) return true;
+  return [spec, recordOf(spec['trial']), recordOf(spec['defaultRules'])]
+    .flatMap(({ exceptions, executables }) => [exceptions, ...Object.values(recordOf(executables))])
+    .some((list) => Array.isArray(list) && list.length > 0);
 }
 
 export function hasImageFiles(rules: ContainerRules | undefined): boolean {

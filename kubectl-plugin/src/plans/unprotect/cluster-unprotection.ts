@@ -27,7 +27,7 @@ import { failWithManualSwitch } from './break-glass.ts';
 import { describeLost, findLost, findLostCopies } from '../rules/lost-violations.ts';
 import { CONTINUE, type Plan, type Progress, reporting, saying, type PlanStep } from '../plan.ts';
 import { reportMode } from '../rules/policy-mode.ts';
-import { clusterWords } from '../policies/namespace-policy.ts';
+import { clusterWords, hasWrittenRules } from '../policies/namespace-policy.ts';
 import { awaitClusterPolicy, createControllerTimeout } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { toUpdatedCopy } from '../policy-copies.ts';
@@ -119,9 +119,7 @@ async function planClusterDeletion(
   }
   const lostViolations = await describeLostCopies({ ...target, client: reader }, () => true);
   notes.push(...lostViolations);
-  const spec = unchecked<ClusterWorkloadPolicy['spec']>(existing['spec']);
-  const losesData =
-    [...lostViolations, ...listOf(spec.exceptions), ...listOf(spec.trial?.exceptions)].length > 0;
+  const losesData = lostViolations.length > 0 || hasWrittenRules(existing);
   async function check(): Promise<Progress> {
     const left = await listCoveredNamespaces(target.client, target.name);
     if (left.length === 0) return { done: ['The policy no longer applies to any namespace.'] };

@@ -9,7 +9,7 @@ import type { ViolationItem } from '@runtime-enforcer/api/status/violations/viol
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { plugin } from '../../base/command.ts';
 import { distinct, prose, type Prose } from '../../base/prose.ts';
-import { listOf, type Stored, uncheckedPolicy } from '../../base/kube-types.ts';
+import { type Stored, uncheckedPolicy } from '../../base/kube-types.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import {
   ignoreForbidden,
@@ -25,7 +25,12 @@ import { listPolicies } from '../../cluster/policy-lookup.ts';
 import { named } from '../../output/named.ts';
 import { readNamespace } from '../../model/namespace-reader.ts';
 import { describeLost, findLost } from '../rules/lost-violations.ts';
-import { clusterWords, IMAGE_POLICY, NAMESPACE_POLICY } from '../policies/namespace-policy.ts';
+import {
+  clusterWords,
+  IMAGE_POLICY,
+  hasWrittenRules,
+  NAMESPACE_POLICY,
+} from '../policies/namespace-policy.ts';
 import { CONTINUE, type Plan, reporting, saying, type PlanStep, tryingAll, type Write } from '../plan.ts';
 import { planMode } from '../rules/policy-mode.ts';
 import { awaitPolicy } from '../waits.ts';
@@ -48,7 +53,7 @@ export async function planNamespaceRelease(
   const notes: Prose[] = [];
   const lost: ViolationItem[] = [];
   const effects: string[] = [];
-  let losesExceptions = false;
+  let losesRules = false;
   for (const namespace of namespaces) {
     const policies = await listObjects(connection.reader, POLICIES, namespace);
     const ending = policies.filter((each) => bindingOf(each).allPods === true && !storedManagerOf(each));
@@ -66,7 +71,7 @@ export async function planNamespaceRelease(
       );
       if (!ended.isDeleted) continue;
       lost.push(...findLost(policyOrOutlineOf(policy), undefined));
-      losesExceptions ||= listOf(uncheckedPolicy(policy).spec?.exceptions).length > 0;
+      losesRules ||= hasWrittenRules(policy);
     }
     notes.push(
       ...distinct(policies.flatMap((each) => (ending.includes(each) ? [] : (describeRemaining(each) ?? [])))),
@@ -76,7 +81,7 @@ export async function planNamespaceRelease(
   return {
     notes: [...notes, ...describeLost(lost)],
     question,
-    losesData: losesExceptions || lost.length > 0,
+    losesData: losesRules || lost.length > 0,
     steps,
   };
 }
