@@ -48,7 +48,7 @@ import {
 } from '../../cluster/objects.ts';
 import { readProposalWorkload } from '../../cluster/proposal-workload.ts';
 import { counted, named } from '../../output/named.ts';
-import { deriveDefaultRules, mayHaveDefaultPolicy, withDefaultRules } from './default-rules.ts';
+import { deriveDefaultRules, mayHaveDefaultPolicy, withDefaultRules } from '../policies/default-rules.ts';
 import { findBindingStep, OPERATOR_LABEL_DANGER } from '../steps/binding-step.ts';
 import { coverageNotes, hasVaried } from '../../views/proposals/proposal-findings.ts';
 import { findUnusualPaths } from '../../review/unusual-paths.ts';

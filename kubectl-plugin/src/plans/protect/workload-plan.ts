@@ -6,6 +6,8 @@ import { prose, type Prose } from '../../base/prose.ts';
 import { restrictPolicy } from '../../review/policy-restriction.ts';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { withExecutables } from '@runtime-enforcer/api/resources/container-rules';
+import { findMissingDefaultRules } from '../policies/default-rules.ts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { printLine, type Terminal, type Warning } from '../../base/terminal.ts';
@@ -406,7 +408,11 @@ function withConditions(object: KubeObject, workload: Candidate): KubeObject {
   const restriction = restrictPolicy(policyOf(object), podSpecOf(workload));
   if (restriction.kind === 'impossible') throw new PluginError(restriction.reason);
   if (restriction.kind === 'present') return object;
-  return withSpec(object, { rulesByContainer: Object.fromEntries(restriction.rulesByContainer) });
+  const restricted = withSpec(object, { rulesByContainer: Object.fromEntries(restriction.rulesByContainer) });
+  const executables = findMissingDefaultRules(policyOf(restricted), workload.implicit);
+  return executables
+    ? withSpec(restricted, { defaultRules: withExecutables(undefined, executables) })
+    : restricted;
 }
 
 function toPolicyChange(entry: Entry): (object: KubeObject) => KubeObject {

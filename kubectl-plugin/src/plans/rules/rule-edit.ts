@@ -15,7 +15,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError, validValue } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
-import type { Change } from '../../cluster/objects.ts';
+import { type Change, policyOf } from '../../cluster/objects.ts';
 import {
   adding,
   type ExceptionEdit,
@@ -24,6 +24,7 @@ import {
 } from '../../rules/policy-exceptions.ts';
 import { editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
 import type { Shortfall } from '../plan.ts';
+import { findMissingDefaultRules, mayHaveDefaultPolicy } from '../policies/default-rules.ts';
 import { type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { type Withdrawal, withdrawing } from './withdrawal.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
@@ -150,6 +151,22 @@ export function toRuleEdit(
       reach: withdraws ? 'same' : 'within',
     })),
   };
+}
+
+/**
+ * Adds default rules to an edit that sets `drift: Deny` in a learned policy which has none. Otherwise a new name of the
+ * container would end that protection. Any other edit is returned as it is.
+ */
+export async function addDefaultRules(
+  connection: Connection,
+  stored: KubeObject,
+  edit: RuleEdit,
+): Promise<RuleEdit> {
+  if (!edit.plain.some(({ verb, settings }) => verb === 'allow' && settings.drift === 'Deny')) return edit;
+  const settings = findMissingDefaultRules(policyOf(editPolicy(stored, edit.plain).object));
+  if (settings === undefined || (await mayHaveDefaultPolicy(connection, stored))) return edit;
+  const added: RuleChange = { verb: 'allow', container: OTHER_CONTAINERS, settings, addsContainer: true };
+  return { ...edit, plain: [...edit.plain, added], written: [...edit.written, added] };
 }
 
 /** Redirects changes of shell commands to the exception that names no container, for workloads with one container. */

@@ -19,8 +19,10 @@ import { isShellPolicy, SHARED_BY_CONTAINERS } from '../../rules/shell-policy.ts
 import { awaitEdit } from '../exception-waits.ts';
 import { describeLost, findLost, findLostCopies, findEvidence } from './lost-violations.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
+import { ADDED_DEFAULT_RULES } from '../policies/default-rules.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import {
+  addDefaultRules,
   findEffect,
   fitToOnlyContainers,
   isGrant,
@@ -47,7 +49,8 @@ export async function planRuleUpdate(
     );
   const request = await update.request({ connection, policy, object: stored, isEverywhere });
   if (update.addsContainer !== true) refuseUnknownContainer(policy, request.changes);
-  const requested = toRuleEdit(source, stored, update, request);
+  const asked = toRuleEdit(source, stored, update, request);
+  const requested = await addDefaultRules(connection, stored, asked);
   const fitted = isEverywhere ? requested : await fitToOnlyContainers(connection, source, requested);
   const effect = findEffect(source, stored, update, fitted);
   const { edit, change, edited, reach } = effect;
@@ -58,6 +61,7 @@ export async function planRuleUpdate(
   );
   const ofRequest = withdrawn.length > 0 ? [] : (request.notes ?? []);
   const notes = [...ofRequest, ...toWarnings(warnings), ...warnOfRemainingRecordings(source, effect)];
+  if (requested !== asked) notes.push({ warning: ADDED_DEFAULT_RULES });
   const closingNotes = withdrawn.length > 0 ? [] : request.closingNotes;
   const wait = awaitEffect(source, stored, effect);
   const findShortfall = () => Promise.resolve(request.shortfall);

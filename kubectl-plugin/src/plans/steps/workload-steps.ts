@@ -25,6 +25,7 @@ import { assumedStateOf, type WorkloadDetails } from '../../model/workload-rows.
 import { containerNames } from '../../cluster/workloads.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { ADDED_DEFAULT_RULES, findMissingDefaultRules } from '../policies/default-rules.ts';
 import type { Step } from './step.ts';
 
 /**
@@ -186,6 +187,7 @@ function withRestriction(
   if (workload.ownUsers.length > 1) return manual(describeSharing(workload), denyShells);
   const actions: readonly StepAction[] = ['restrict', ...(step?.actions ?? [])];
   const warnings = [...restriction.warnings];
+  if (findMissingDefaultRules(policy, workload.implicit) !== undefined) warnings.push(ADDED_DEFAULT_RULES);
   if (policy.spec.mode === 'protect' || actions.includes('protect'))
     warnings.push(
       'the new rules on callers and arguments deny at once. They are based on what was learned, so they may deny calls that the workload has begun to make since then',

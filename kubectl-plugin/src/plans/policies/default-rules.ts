@@ -2,14 +2,17 @@
 // container that a chart has renamed, a new sidecar, or a container of `kubectl debug`.
 import { observationsOf } from '@runtime-enforcer/api/learning/call-graph';
 import { loadsOf } from '@runtime-enforcer/api/learning/learned-files';
+import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
-import { DEFAULT_RULES_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
+import { DEFAULT_RULES_ANNOTATION, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { joinSettings, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Connection } from '../../cluster/connection.ts';
 import { readNamespace } from '../../model/namespace-reader.ts';
-import { NEW_SETTINGS } from '../policies/init-files.ts';
+import { NEW_SETTINGS } from './init-files.ts';
 
 /**
  * Returns rules that allow the files of any image, as `protect cluster` does. They also allow the written files that the
@@ -38,6 +41,33 @@ export function deriveDefaultRules(proposal: WorkloadPolicyProposal): Settings {
   return joinSettings(NEW_SETTINGS, ...ofContainers);
 }
 
+/** Tells the user why a policy gets more rules than the command names. */
+export const ADDED_DEFAULT_RULES =
+  'the policy also gets defaultRules, so that a renamed container or a new sidecar cannot run a downloaded program. The containers that the policy does not name may then start only the programs of their image';
+
+/**
+ * Returns the default rules for a learned policy that was promoted without any. Returns undefined for any other policy,
+ * and also if default rules would allow a container more than it may do now.
+ * @param others the other policies of the namespace. Default rules would displace a default policy among those.
+ */
+export function findMissingDefaultRules(
+  policy: WorkloadPolicy,
+  others: readonly WorkloadPolicy[] = [],
+): Settings | undefined {
+  if (findNamespaceDefault(others) !== undefined) return undefined;
+  const { metadata, spec } = policy;
+  if (spec.defaultRules !== undefined || !metadata.labels.has(PROMOTED_FROM_LABEL) || isImplicit(policy))
+    return undefined;
+  const named = [...spec.rulesByContainer.values()];
+  if (spec.unlistedContainers !== 'allow' || named.some(({ extendsDefault }) => extendsDefault))
+    return undefined;
+  const status = readLearnedCalls(policy);
+  if (status !== undefined) return deriveDefaultRules({ metadata, spec, status });
+  // Without the observations, any allowed path may be on a volume, where a renamed container still needs it.
+  const allowed = named.flatMap(({ executables }) => executables.allowed);
+  return joinSettings(deriveDefaultRules({ metadata, spec }), { allowed });
+}
+
 /** Returns the proposal with the annotation that gives its policy these default rules, or none if they are undefined. */
 export function withDefaultRules(proposal: KubeObject, executables: Settings | undefined): KubeObject {
   const { [DEFAULT_RULES_ANNOTATION]: previous, ...others } = proposal.metadata.annotations ?? {};
@@ -49,7 +79,7 @@ export function withDefaultRules(proposal: KubeObject, executables: Settings | u
   return { ...proposal, metadata: { ...proposal.metadata, annotations } };
 }
 
-/** Returns whether the proposal's namespace has a default policy, or whether the user may not find that out. */
+/** Returns whether the object's namespace has a default policy, or whether the user may not find that out. */
 export async function mayHaveDefaultPolicy(
   { reader }: Connection,
   { metadata }: KubeObject,
