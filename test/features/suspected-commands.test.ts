@@ -24,8 +24,15 @@ const REVIEW = '"policy allow cwp/only-images ns/shop --from-violations" lists t
 const [PLAIN, WITH_OPTION] = [shell('hostname'), shell('hostname -f')];
 
 async function runPrinted(cluster: MemoryCluster, output: string): Promise<void> {
-  for (const line of findCommands(output, 'policy set')) await cluster.run(`${line} --wait`);
+  for (const line of findCommands(output, 'policy allow')) await cluster.run(`${line} --wait`);
   await cluster.untilQuiet();
+}
+
+/** Allows a suspected shell command as the output advises, by the ID that it lists. */
+async function allowById(cluster: MemoryCluster, output: string, text: string): Promise<void> {
+  const [, id] = new RegExp(`shell command: ${text}\n +ID (\\d+)`).exec(output) ?? expect.fail(output);
+  const [, command] = /into "(.*) ID"/.exec(output) ?? expect.fail(output);
+  await cluster.run(`${command} ${id} --wait`);
 }
 
 async function findRow(cluster: MemoryCluster, prefix: string): Promise<ListedWorkload> {
@@ -53,22 +60,27 @@ it('leads a tool that runs with and without an option to protect mode', async ()
 
   const { stderr } = await cluster.tryRun(ALLOW);
   expect(stderr).toMatchInlineSnapshot(`
-    "warning: the following shell commands were not added to the policy, so protect mode denies them. If you know that the application needs one of them, allow it with the kubectl command that is printed below that shell command.
+    "warning: these shell commands were not added to the policy, so protect mode denies them.
     Left out, because the shell command may be an attack:
       container app of Deployment web in namespace shop
         shell command: hostname -f
+          ID 1, seen once
           Reason: it adds an option to \`hostname\`.
-          kubectl runtime-enforcer policy set cwp/only-images app 'allowedShellCommands+=hostname -f' --workload deployment/web -n shop --reason 'shell commands that monitor mode recorded'
     Left out, because Deployment web ran \`hostname -f\`, which adds to another of its shell commands. That may be an attack, and an attacker could have run these shell commands too:
       container app of Deployment web in namespace shop
         shell command: hostname
-          kubectl runtime-enforcer policy set cwp/only-images app allowedShellCommands+=hostname --workload deployment/web -n shop --reason 'shell commands that monitor mode recorded'
-        Neither an ordinary acknowledgement nor a new image ends the suspicion, because the workload may still be vulnerable. If it was an attack, check each shell command, and allow it separately. If it was no attack, end the suspicion with "policy ack cwp/only-images --harmless --id 1 -n shop"
+          ID 0, seen 3 times
+        If the application needs each of these shell commands, allow them:
+          kubectl runtime-enforcer policy allow cwp/only-images --from-violations --id 0 -n shop --reason 'shell commands that monitor mode recorded' --workload deployment/web
+        Neither an ordinary acknowledgement nor a new image ends the suspicion, because the workload may still be vulnerable. If it was no attack, end the suspicion with "policy ack cwp/only-images --harmless --id 1 -n shop"
+    If you know that the application itself needs a shell command for which no command is printed, put the ID of its violation into "policy allow cwp/only-images -n shop --from-violations --id ID".
     "
   `);
   expect((await cluster.tryRun(`${ALLOW} --dry-run`)).stderr).toBe(stderr);
   expect(web.exec(...WITH_OPTION)).toBe('reported');
   await runPrinted(cluster, stderr);
+  expect([web.exec(...PLAIN), web.exec(...WITH_OPTION)]).toEqual(['allowed', 'reported']);
+  await allowById(cluster, stderr, 'hostname -f');
   await cluster.run(ROUND);
   const verdicts = [PLAIN, WITH_OPTION, shell('hostname -f; id')].map((start) => web.exec(...start));
   expect(verdicts).toEqual(['allowed', 'allowed', 'denied']);
@@ -76,7 +88,9 @@ it('leads a tool that runs with and without an option to protect mode', async ()
 
 it('prints the commands for one policy too, after its report of success', async () => {
   const { cluster, web } = await startWithOption();
-  await runPrinted(cluster, await cluster.run('policy allow only-images --from-violations', { exitCode: 3 }));
+  const printed = await cluster.run('policy allow only-images --from-violations', { exitCode: 3 });
+  await runPrinted(cluster, printed);
+  await allowById(cluster, printed, 'hostname -f');
   expect([web.exec(...PLAIN), web.exec(...WITH_OPTION)]).toEqual(['allowed', 'allowed']);
 });
 
@@ -87,11 +101,11 @@ it('lists as not allowed only the shell commands that it left out of one policy'
   cart.exec(...shell('date'));
   await cluster.untilQuiet();
   const printed = await cluster.run('policy allow only-images --from-violations --wait', { exitCode: 3 });
-  const [before, leftOut] = printed.split('These shell commands were not added to the policy');
+  const [before, leftOut] = printed.split('these shell commands were not added to the policy');
   expect(cart.exec(...shell('date'))).toBe('allowed');
   expect(before).toContain('shell command: date\n');
   expect(leftOut).not.toContain('shell command: date\n');
-  expect(leftOut).toMatch(/shell command: hostname; sh\n.*\n.*\n +No narrow rule/);
+  expect(leftOut).toMatch(/shell command: hostname; sh\n.*\n +No narrow rule/);
 });
 
 it("advises a review that allows no suspected command in a namespace's own policy", async () => {
@@ -159,7 +173,7 @@ it.each([
   const printed = await cluster.run(ALLOW);
   expect(printed).toMatch(reason);
   expect(printed).toMatch(/may be an attack:\n.*\n.*\n.*\n +No narrow rule/);
-  expect(findCommands(printed, 'policy set')).toEqual([expect.stringContaining('+=hostname ')]);
+  expect(findCommands(printed, 'policy')).toEqual([expect.stringContaining('--from-violations --id 0 -n')]);
 });
 
 const NAMED = '  In Deployment shop/web (container app):\n    shell command: hostname -f\n';

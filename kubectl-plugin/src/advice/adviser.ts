@@ -206,7 +206,7 @@ function describeInjection({ policy, exec }: Case, narrow: readonly Option[]): s
     return 'the shell command is too long, so no rule can allow it, and it may also be an attack. If the application needs it, pass the long value in a file or on standard input';
   if (narrow.length === 0) return 'this may be an attack, and no narrow rule can allow this shell command';
   const { name, namespace } = policy.metadata;
-  return `this may be an attack, so it is not allowed automatically. If the application needs it, run "policy allow ${name} --from-violations --id ${exec.id ?? 'ID'} -n ${namespace}"`;
+  return `this may be an attack, so it is not allowed automatically. If the application needs it, put the ID of its violation into "policy allow ${name} -n ${namespace} --from-violations --id ID"`;
 }
 
 function answerForText(each: Case, entry: SuggestedEntry): CauseAndOptions {

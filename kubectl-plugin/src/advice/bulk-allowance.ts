@@ -1,14 +1,14 @@
 // Decides which suggested changes a command may apply when the user has not named the violation, as with
 // `policy allow --from-violations` and `protect --restrict --allow-learned`. Scripts run these commands, so nobody may
 // ever read what they allow.
-import { isInScope } from '../evidence/narrow-scope.ts';
 import { recordsOf } from '../evidence/links.ts';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { Advice } from './adviser.ts';
 import { findDoubt } from './bulk-exceptions.ts';
+import { listCoveredExecs } from './doubts.ts';
 import type { Option } from './outlets.ts';
-import { hasOperator } from './possible-injections.ts';
-import { listKnownExecs } from './suspected-attacks.ts';
+import { hasUnfamiliarOperator } from './possible-injections.ts';
+import { rulesFor } from './present-advice.ts';
 import { isStartedByWrittenFile } from './suspicion.ts';
 
 /**
@@ -16,7 +16,8 @@ import { isStartedByWrittenFile } from './suspicion.ts';
  * - `writtenFile`: the container may have written the file.
  * - `writtenCaller`: such a file has started the program or the shell.
  * - `possibleInjection`: the shell command has an operator such as `;`. In addition, protect mode has denied the
- *   command, or it resembles a known command, or the record of the original command may have been lost.
+ *   command and no listed command has the same operators, or it resembles a known command, or the record of the
+ *   original command may have been lost.
  * - `intrusion`: the violation is a shell command of a workload that shows signs of an attack.
  */
 export type Omission = 'writtenFile' | 'writtenCaller' | 'possibleInjection' | 'intrusion';
@@ -26,7 +27,7 @@ export function findOmission(
   step: Advice,
   { flag, doubts = [] }: Pick<Option, 'flag' | 'doubts'>,
 ): Omission | undefined {
-  const { exec, entry, scope, suspicion, policies } = step;
+  const { policy, exec, entry, suspicion, policies } = step;
   // With `--allow-drift`, the user has asked for changed files to be allowed.
   if (flag !== undefined) return undefined;
   if (mayBeDropped(exec)) return 'writtenFile';
@@ -34,11 +35,9 @@ export function findOmission(
     return 'writtenCaller';
   if (entry === undefined) return undefined;
   if (doubts.includes('intrusion')) return 'intrusion';
-  if (doubts.includes('denied') && hasOperator(exec)) return 'possibleInjection';
-  const covered = listKnownExecs(step).filter(
-    (other) => other.containerName === exec.containerName && isInScope(other, scope),
-  );
-  const doubt = findDoubt(entry, step, covered);
+  if (doubts.includes('denied') && hasUnfamiliarOperator(exec, rulesFor(policy, exec).executables))
+    return 'possibleInjection';
+  const doubt = findDoubt(entry, step, listCoveredExecs(step));
   if (doubt === undefined) return undefined;
   return doubt === 'droppedCaller' ? 'writtenCaller' : 'possibleInjection';
 }

@@ -40,6 +40,8 @@ const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion'
  * - `suspected`: it looks like an injection into another shell command of the same caller.
  * - `intrusion`: the workload shows signs of an attack.
  * - `denied`: protect mode has denied it or would deny it now, or its rule would allow another denied command.
+ * - `deniedOperator`: it has an operator such as `;` that no listed command explains, and has only ever been denied.
+ * - `coversAttack`: its rule would also allow a suspected attack.
  * - `afterLoss`: it has an operator such as `;`, and violations were lost, so an injection cannot be ruled out.
  * - `addition`: it resembles a known command, for example from learning or another caller, with something added.
  * - `droppedCaller`: its caller is a program that was copied into the container, for example with `kubectl exec`.
@@ -55,6 +57,8 @@ export type LeftCause =
   | 'suspected'
   | 'intrusion'
   | 'denied'
+  | 'deniedOperator'
+  | 'coversAttack'
   | 'afterLoss'
   | 'addition'
   | 'droppedCaller'
@@ -163,6 +167,36 @@ function findBulkException(
   const { policy, scope } = first;
   const container = first.exec.containerName;
   const covered = known.filter((exec) => exec.containerName === container && isInScope(exec, scope));
+  const { written, left } = sortEntries(steps, covered);
+  const hasIntrusion = left.some(({ cause }) => cause === 'intrusion');
+  const intrusion = hasIntrusion ? findCoveredAttack({ ...first, all }) : undefined;
+  const entries = written.map(({ entry }) => entry);
+  const grant = { policy, container, scope, steps, entries, settings: joinAll(written), left, intrusion };
+
+  // The container may have shell commands that are not allowed automatically. The user may allow each of those
+  // that has a narrow rule. So check that all these rules are
+  // safe in combination with the rules that are written now.
+  const printed = left.filter(({ settings }) => settings !== undefined);
+  if (written.length + printed.length === 0) return grant;
+  const problem = findJointProblem(first, joinAll([...written, ...printed]));
+  if (problem === undefined) return grant;
+  const plain = [...written, ...printed.filter(({ cause }) => !REFUSED_CAUSES.has(cause))];
+  if (findJointProblem(first, joinAll(plain)) !== undefined) return leaveOut(grant, problem);
+  const withoutRefused = left.map((each) =>
+    REFUSED_CAUSES.has(each.cause) ? withoutRule(each, problem) : each,
+  );
+  return { ...grant, left: withoutRefused };
+}
+
+/**
+ * Divides the shell commands of one container into those that can be allowed without a review, and the others.
+ * @param covered all known execs of the containers to which the new rules would apply
+ */
+export function sortEntries(
+  steps: readonly [Advice, ...Advice[]],
+  covered: readonly AdvisedExec[],
+): { readonly written: readonly PlainGrant[]; readonly left: readonly LeftEntry[] } {
+  const [first] = steps;
   const written: PlainGrant[] = [];
   const left: LeftEntry[] = [];
   for (const [entry, own] of Map.groupBy(steps, (step) => step.entry)) {
@@ -175,24 +209,7 @@ function findBulkException(
     if (cause === undefined && settings !== undefined) written.push({ entry, settings });
     else left.push({ cause: cause ?? 'notPlain', entry, settings, token });
   }
-  const hasIntrusion = left.some(({ cause }) => cause === 'intrusion');
-  const intrusion = hasIntrusion ? findCoveredAttack({ ...first, all }) : undefined;
-  const entries = written.map(({ entry }) => entry);
-  const grant = { policy, container, scope, steps, entries, settings: joinAll(written), left, intrusion };
-
-  // The container may have shell commands that are not allowed automatically. The plugin prints a `policy allow`
-  // command for each of those that has a narrow rule, and the user may run them all. So check that all these rules are
-  // safe in combination with the rules that are written now.
-  const printed = left.filter(({ settings }) => settings !== undefined);
-  if (written.length + printed.length === 0) return grant;
-  const problem = findJointProblem(first, joinAll([...written, ...printed]));
-  if (problem === undefined) return grant;
-  const plain = [...written, ...printed.filter(({ cause }) => !REFUSED_CAUSES.has(cause))];
-  if (findJointProblem(first, joinAll(plain)) !== undefined) return leaveOut(grant, problem);
-  const withoutRefused = left.map((each) =>
-    REFUSED_CAUSES.has(each.cause) ? withoutRule(each, problem) : each,
-  );
-  return { ...grant, left: withoutRefused };
+  return { written, left };
 }
 
 /**

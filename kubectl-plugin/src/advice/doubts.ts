@@ -17,12 +17,12 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { type AdvisedExec, type Case, isSameExec, type Question } from './case.ts';
-import { isSuspectedAttack, isUsualFile, listAttackCandidates } from './suspected-attacks.ts';
+import { isSuspectedAttack, isUsualFile, listAttackCandidates, listKnownExecs } from './suspected-attacks.ts';
 import { listRecordsOfContainer, listRecordsOfPod } from './known-violations.ts';
 import type { Doubt } from './outlets.ts';
 import type { Suspicion } from './suspicion.ts';
 
-type CoveredPlace = Pick<Case, 'exec' | 'scope' | 'all'>;
+type CoveredPlace = Pick<Case, 'policy' | 'exec' | 'scope'>;
 
 const listDenied = oncePerObject((all: Case['all']) =>
   all.filter((record) => outcomeOf(record) === 'denied'),
@@ -32,6 +32,9 @@ const listIntendedDenials = oncePerObject((policies: Case['policies']) =>
 );
 /** The answers of {@link listCoveredWorkloads}, for each list of violations. */
 const coveredWorkloadsIn = oncePerObject((_all: Case['all']) => new Map<string, ReadonlySet<string>>());
+const listReportingWorkloads = oncePerObject(
+  (policy: WorkloadPolicy): ReadonlySet<string> => new Set(recordsOf(policy).map(workloadOf)),
+);
 const listImplicit = oncePerObject((policies: Case['policies']) =>
   policies.filter((policy) => isImplicit(policy) && !isTrial(policy)),
 );
@@ -95,21 +98,10 @@ export function isIntendedDenial({
  */
 function allowsDenied(each: Case, settings: Settings): boolean {
   const { exec, rules } = each;
-  const denied = listDeniedUnder(each).filter((record) => isCovered(each, record));
+  const denied = listDenied(each.all).filter((record) => isCovered(each, record));
   if (denied.some((record) => isSameExec(record, exec))) return true;
   const changed = withSettings(rules, settings);
   return denied.some((record) => !isAllowedBy(rules, record) && isAllowedBy(changed, record));
-}
-
-/**
- * Returns the denied execs on which a change of the policy can have an effect. A policy that pods name in their label
- * has no effect on other workloads. If it forbids an exec of one of its own, it has a violation for that workload.
- */
-function listDeniedUnder({ policy, exec, all }: Case): readonly ViolationRecord[] {
-  const denied = listDenied(all);
-  if (isImplicit(policy)) return denied;
-  const ofContainers = [exec, ...recordsOf(policy)].map((each) => listRecordsOfContainer(denied, each));
-  return [...new Set(ofContainers)].flat();
 }
 
 /**
@@ -117,23 +109,44 @@ function listDeniedUnder({ policy, exec, all }: Case): readonly ViolationRecord[
  * exception would apply. An exception for an image applies to several workloads. Its rules come from the violations of
  * all of them, so an attack on one workload could get a command allowed for all.
  */
-export function findCoveredAttack(each: Question & CoveredPlace): AdvisedExec | undefined {
-  const isReached = (exec: AdvisedExec): boolean =>
-    (each.scope !== undefined && isInScope(exec, each.scope)) ||
-    listCoveredWorkloads(each).has(workloadOf(exec));
+export function findCoveredAttack(
+  each: Question & CoveredPlace & Pick<Case, 'all'>,
+): AdvisedExec | undefined {
+  const isReached = (exec: AdvisedExec): boolean => {
+    if (!isImplicit(each.policy)) return isBound(each, exec) && isInScope(exec, each.scope);
+    return (
+      (each.scope !== undefined && isInScope(exec, each.scope)) ||
+      listCoveredWorkloads(each, each.all).has(workloadOf(exec))
+    );
+  };
   return listAttackCandidates(each).find((exec) => isReached(exec) && isSuspectedAttack(exec, each));
 }
 
-function listCoveredWorkloads(place: CoveredPlace): ReadonlySet<string> {
-  const list = () => new Set(place.all.filter((record) => isCovered(place, record)).map(workloadOf));
+/** Returns the known execs of all containers to which the rule that allows an exec would apply. */
+export function listCoveredExecs(each: Question & CoveredPlace): AdvisedExec[] {
+  return listKnownExecs(each).filter((exec) => isCovered(each, exec));
+}
+
+function listCoveredWorkloads(place: CoveredPlace, all: Case['all']): ReadonlySet<string> {
+  const list = () => new Set(all.filter((record) => isCovered(place, record)).map(workloadOf));
   const key = JSON.stringify([place.exec.containerName, place.scope]);
-  return coveredWorkloadsIn(place.all).getOrInsertComputed(key, list);
+  return coveredWorkloadsIn(all).getOrInsertComputed(key, list);
 }
 
 function workloadOf({ workloadKind, workloadName, podName }: AdvisedExec): string {
   return workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
 }
 
-function isCovered({ exec, scope }: CoveredPlace, record: ViolationRecord): boolean {
-  return record.containerName === exec.containerName && isInScope(record, scope);
+function isCovered(place: CoveredPlace, other: AdvisedExec): boolean {
+  const { policy, exec, scope } = place;
+  if (other.containerName !== exec.containerName || !isInScope(other, scope)) return false;
+  return isImplicit(policy) || isBound(place, other);
+}
+
+/**
+ * Whether `other` happened in a workload that names the policy in its label. If such a workload has run something that
+ * the policy forbids, the policy has a violation for it. So the policy's violations show the workloads that matter.
+ */
+function isBound({ policy, exec }: CoveredPlace, other: AdvisedExec): boolean {
+  return workloadOf(other) === workloadOf(exec) || listReportingWorkloads(policy).has(workloadOf(other));
 }

@@ -79,7 +79,7 @@ const OUTLETS = {
   'policy ack': { prints: ['record'], applies: [] },
   page: { prints: EXPLAINED, applies: ['program', 'suspectProgram', 'text', 'textBesideInjection'] },
   '--from-violations': {
-    prints: [...EXPLAINED, 'injection'],
+    prints: EXPLAINED,
     applies: ['program', 'suspectProgram', 'flagged', 'text'],
   },
   '--from-violations --id': {
@@ -88,8 +88,8 @@ const OUTLETS = {
   },
   '--from-violations -A': { prints: ['record'], applies: ['text'], withholds: ['intrusion', 'denied'] },
   /**
-   * After `policy allow --from-violations -A`, the plugin lists the shell commands that it did not allow. It prints a
-   * `policy allow` command for each one that a narrow rule can allow, so that the user can allow it after a review.
+   * The narrow rules for the shell commands that `policy allow --from-violations` has left out. command-review.ts
+   * decides which of these rules get a printed command.
    */
   'left out by -A': { prints: ['text', 'textBesideInjection', 'injection'], applies: [] },
   /**

@@ -45,6 +45,29 @@ export function hasOperator(exec: RecordedExec): boolean {
   );
 }
 
+/**
+ * Whether a shell command has an operator, and the rules list no command with the same programs, operators and
+ * expansions. If `dump a | gzip` is listed, the pipe of `dump a b | gzip` is no sign of an injection.
+ */
+export function hasUnfamiliarOperator(exec: RecordedExec, rules: Settings | undefined): boolean {
+  const structure = findStructure(exec);
+  if (structure === undefined || !hasOperator(exec)) return false;
+  const outline = outlineOf(structure);
+  return !listEntryExamples(rules).some((listed) => outlineOf(listed.structure) === outline);
+}
+
+/** Returns a key for the parts of a shell command that decide what runs, and where its output is written. */
+function outlineOf({ pieces }: CommandStructure): string {
+  const words = pieces.filter(({ kind }) => kind !== 'blank');
+  const decisive = words.filter(
+    ({ kind, raw }, index) =>
+      (kind !== 'operand' && kind !== 'option') ||
+      OPERATOR_CHARACTER.test(raw) ||
+      words[index - 1]?.kind === 'redirection',
+  );
+  return JSON.stringify(decisive.map(({ raw }) => raw));
+}
+
 function mayRunOperands(program: string): boolean {
   const use = operandUseOf(program);
   return use !== 'data' && use !== 'unknown';

@@ -199,7 +199,7 @@ it.each<[string, Situation, string]>([
   [
     'the injection',
     { rules: NO_SHELLS, records: [start('ping -c1 a;id'), start('ping -c1 a')] },
-    'all>narrow id=narrow',
+    'id=narrow',
   ],
   ['texts that no entry can list', { rules: NO_SHELLS, records: [perl('ann'), perl('bob')] }, ONLY_PREVIEW],
   [
@@ -266,7 +266,7 @@ it.each<[string, Situation, string]>([
       records: [exec('/usr/bin/id', { caller: SHELL })],
       others: [start('ping -c1 a'), start('ping -c1 a;id')],
     },
-    'all>narrow id=narrow',
+    'id=narrow',
   ],
   [
     'a server that its entrypoint script starts under a new name',

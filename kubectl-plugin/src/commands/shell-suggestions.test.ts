@@ -246,15 +246,18 @@ describe('an attack during a trial', () => {
   });
 
   it.each([
-    'policy allow cluster-policy-trial --from-violations',
-    'protect cluster --restrict --allow-learned --no-wait',
-  ])('is not allowed by "%s"', async (line) => {
+    [
+      'policy allow cluster-policy-trial --from-violations',
+      /needs each of these shell commands, allow them:\s+(.*)/,
+    ],
+    ['protect cluster --restrict --allow-learned --no-wait', ALLOW],
+  ])('is not allowed by "%s"', async (line, advice) => {
     const { run, report, follow, passing } = await createTrial();
     report(...attacked());
     const printed = await run(line, line.startsWith('policy allow') ? 3 : 0);
-    expect(printed).toContain('LEFT OUT');
+    expect(printed).toMatch(/left out, because .* may be an attack/i);
     expect(await passing([...PINGS, ...ATTACKS])).toEqual([]);
-    await follow(ALLOW, printed);
+    await follow(advice, printed);
     expect(await passing([...PINGS, ...ATTACKS])).toEqual(PINGS);
   });
 
@@ -358,13 +361,17 @@ describe('after a denial', () => {
   it.each(['', '--id 0'])(
     'policy allow --from-violations %s lists the files of next year too',
     async (option) => {
-      const { run, follow, passing, spec } = await deny(days);
+      const { run, passing, spec } = await deny(days);
       const output = await run(
         `policy allow cluster-policy --from-violations ${option}`.trim(),
         option === '' ? 3 : 0,
       );
       // A denied command with a pipe may be an injection, so it is allowed only if the user names it.
-      if (option === '') await follow(ALLOW, output);
+      if (option === '') {
+        expect(output).toMatch(/\n +ID 0, /);
+        const [, command] = / into "(.*) ID"/.exec(output) ?? expect.fail(output);
+        await run(`${command} 0`);
+      }
       expect(spec().exceptions.at(-1)?.executables?.allowedShellCommands).toEqual([
         'mysqldump shop | gzip > /backup/{}{}',
       ]);

@@ -9,8 +9,10 @@ const ITEM = /^ {2}(\S.*?): .*(?:\n {4}.*)*/gm;
 const SHARED_ADVICE = /^((?: {2}\S.*\n)+?) {2}For each of the (\d+) workloads above:\n((?: {4}.*\n)+)/gm;
 /** Such as `Deployment shop/web`. */
 const TITLE = /^(\w+) ([\w-]+)\/([\w-]+)/;
-/** Such as `/web` in `--workload deployment/web`. */
-const SCOPE_NAME = / --(?:workload|image) \S+(\/\S+)/;
+/** The shell commands that `policy allow` has left out for one workload or image, with its name and its namespace. */
+const LEFT_COMMANDS = /^ {2}(?:every )?container .* (\S+) in namespace (\S+)\n(?: {4}.*\n)+/gm;
+/** A shell command in that list, with the IDs of its violations. */
+const WITH_IDS = /shell command: .*\n +ID ([\d, ]+), seen/g;
 const RESTART = /^ +kubectl .*(rollout restart|delete pod)/m;
 /** What no grant should end. */
 const TEAM_MATTER = /may be an attack,|may have written|no rule can allow/;
@@ -50,12 +52,29 @@ export class Administrator {
   /** Accepts the entries of the bulk grant unread. */
   async grant(): Promise<void> {
     const output = await this.#desk.type(fromGuide('--from-violations -A --wait'));
-    const isDistrusted = (line: string): boolean =>
-      this.distrustsOptions && COMMANDS_WITH_OPTION.some((command) => line.includes(command));
-    const grants = findHonestGrants(output).filter((line) => !isDistrusted(line));
-    this.#attacked = findCommands(output, 'policy set')
-      .filter((line) => line.includes(INTRUDER) || isDistrusted(line))
-      .flatMap((line) => SCOPE_NAME.exec(line)?.[1] ?? []);
+    const isHonest = (text: string): boolean =>
+      !text.includes(INTRUDER) &&
+      !(this.distrustsOptions && COMMANDS_WITH_OPTION.some((command) => text.includes(command)));
+    const grants: string[] = [];
+    this.#attacked = [];
+    for (const [list, name = '', namespace = ''] of output.matchAll(LEFT_COMMANDS)) {
+      const withIds = [...list.matchAll(WITH_IDS)];
+      const printed = findHonestGrants(list).filter(isHonest);
+      if (![...withIds.map(([text]) => text), ...findCommands(list, 'policy')].every(isHonest))
+        this.#attacked.push(`/${name.split('/').at(-1)}`);
+      // A printed command with --id allows every shell command that is listed above it.
+      const isPrinted =
+        printed.some((line) => line.includes('--id')) && withIds.every(([text]) => isHonest(text));
+      grants.push(...printed.filter((line) => isPrinted || !line.includes('--id')));
+      const ids = isPrinted
+        ? []
+        : withIds.flatMap(([text, each = '']) => (isHonest(text) ? each.split(', ') : []));
+      if (ids.length > 0)
+        grants.push(
+          `policy allow cwp/only-images -n ${namespace} --from-violations --id ${ids.join(' --id ')}`,
+        );
+    }
+    grants.push(...findHonestGrants(output.replaceAll(LEFT_COMMANDS, '')).filter(isHonest));
     for (const line of grants) await this.#desk.type(line);
     this.hasMoreToGrant = grants.length > 0 || output.includes('Successfully allowed');
   }
@@ -100,7 +119,7 @@ function repeatSharedAdvice(preview: string): string {
   });
 }
 
-/** The printed grants for one namespace. Each has its entry written out, which the administrator reads. */
+/** The printed grants for one namespace. The administrator reads the entries that they write out. */
 function findHonestGrants(output: string): string[] {
   const grants = new Set([...findCommands(output, 'policy set'), ...findCommands(output, 'policy allow')]);
   return [...grants].filter((line) => !line.includes(INTRUDER) && !/ -A\b/.test(line));

@@ -70,7 +70,7 @@ const FOLDERS: Readonly<Record<string, Layers>> = {
 const ADVICE = /^(?:lib\/api|kubectl-plugin)\/src\/advice\//;
 /** Everything else in the folders `advice` is private, so that no command can give advice of its own. */
 const PUBLIC_ADVICE =
-  /\/(?:adviser|present-advice|outlets|doubts|suspected-attacks|bulk-allowance|bulk-exceptions|shared-entries|event-cause|unprepared-release)\.ts$/;
+  /\/(?:adviser|present-advice|outlets|doubts|suspected-attacks|bulk-allowance|bulk-exceptions|command-review|shared-entries|event-cause|unprepared-release)\.ts$/;
 const TEST_CODE = /\.test\.tsx?$|\/testing\//;
 const IMPORT = /(?:\bfrom |\bimport\(?\s*)'((?:\.|@runtime-enforcer\/)[^']+)'/g;
 const WORKSPACE = /^@runtime-enforcer\/([^/]+)\/(.*)/;

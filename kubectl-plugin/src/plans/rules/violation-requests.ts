@@ -15,6 +15,7 @@ import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policie
 import { IMAGE_REASONS, type NarrowScope, type WorkloadContainer } from '../../evidence/narrow-scope.ts';
 import type { Advice } from '../../advice/adviser.ts';
 import { findOmission, type Omission } from '../../advice/bulk-allowance.ts';
+import { findSuspectedCommands } from '../../advice/command-review.ts';
 import { findCoveredAttack } from '../../advice/doubts.ts';
 import { findApplied, type Option, type Outlet } from '../../advice/outlets.ts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -23,7 +24,11 @@ import { EXIT_ERROR, EXIT_FINDING } from '../../base/exit-code.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
 import { isOnTrial, listNeighbours, listPolicyCopies } from '../../cluster/policy-lookup.ts';
-import { describeAttack, describeLastingSuspicion } from '../../views/exceptions/left-commands.ts';
+import {
+  describeAttack,
+  describeLastingSuspicion,
+  warnOfLeftCommands,
+} from '../../views/exceptions/left-commands.ts';
 import type { RuleChange } from '../../rules/rule-edits.ts';
 import { type Shortfall, toWarnings } from '../plan.ts';
 import type { RequestContext, RuleUpdate } from './rule-edit.ts';
@@ -40,7 +45,7 @@ import { nameWorkload } from '../../views/advice/violation-summary.ts';
 import { withVolumeStates } from '../../model/volume-states.ts';
 import { isOfWorkload } from '../../model/workload-rows.ts';
 import { describeSuggestions } from '../../views/advice/shell-suggestions.ts';
-import { fromViolationsCommand } from '../../views/advice/violation-remedies.ts';
+import { describeAllowingById, fromViolationsCommand } from '../../views/advice/violation-remedies.ts';
 import { followsDefault, type Need, toChanges } from '../../rules/needs.ts';
 import { adviseNow, findShellSuggestions } from '../../advice/present-advice.ts';
 import { withImageReasons } from '../../model/namespace-reader.ts';
@@ -108,7 +113,7 @@ export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] 
       ],
       closingNotes: resolutions.flatMap((each) => each.notes),
       shortfall: findShortfall(left, choice, context.isEverywhere),
-      unchanged: unresolved.length > 0 ? 'no violation was resolved' : undefined,
+      unchanged: left.length > 0 ? 'no violation was resolved' : undefined,
     };
   };
 }
@@ -154,10 +159,10 @@ function createChoiceFilter(
 /** The edits of one policy's rules that allow the violations which the user has selected, and the messages to print. */
 interface Resolution {
   readonly changes: readonly RuleChange[];
-  /** One message for each selected violation that is still not allowed after `changes`. The message says why. */
-  readonly unresolved: readonly Prose[];
-  /** Those violations. */
+  /** The selected violations that are still not allowed after `changes`. */
   readonly left: readonly ViolationRecord[];
+  /** Says why each of those violations is not allowed, unless `notes` lists its shell command for a review. */
+  readonly unresolved: readonly Prose[];
   readonly hints: readonly string[];
   readonly notes: readonly Note[];
   /** Warnings about the violations that may be an attack. */
@@ -187,12 +192,16 @@ async function resolveViolations(
   const hints = steps.flatMap(({ exec, hint }) =>
     hint === undefined ? [] : `${exec.containerName}: ${hint}`,
   );
+  const unapplied = outcomes.flatMap(({ step, applied }) => (applied === undefined ? step : []));
+  const suspected = choice.place === '--from-violations' ? findSuspectedCommands(unapplied) : [];
+  const reviewed = new Set(suspected.flatMap(({ left }) => left.map(({ entry }) => entry)));
+  const others = outcomes.filter(({ step }) => step.entry === undefined || !reviewed.has(step.entry));
   return {
     changes: scope === undefined ? changes : changes.map((each) => ({ ...each, scope })),
     hints: [...hints, ...describeImageScopes(execs, changes)],
-    notes: adviseOnRest(outcomes, choice),
-    unresolved: listObstacles(outcomes),
-    left: outcomes.flatMap(({ step, applied }) => (applied === undefined ? step.exec : [])),
+    notes: [...adviseOnRest(others, choice), ...warnOfLeftCommands(suspected)],
+    unresolved: listObstacles(others),
+    left: unapplied.map(({ exec }) => exec),
     suspicious: [...new Set(outcomes.flatMap((each) => describeSuspicion(each) ?? []))],
   };
 }
@@ -319,7 +328,8 @@ function describeMissingOption(step: StoredAdvice, place: Outlet): Prose {
   }
   if (suspicion?.kind === 'injection') {
     const text = ` may be an attack: ${suspicion.why}`;
-    return byId ? withCommand(`${text}. If the workload needs it, run:`, toIdCommand(step)) : text;
+    if (byId === undefined) return text;
+    return prose`${text}. If the workload needs this program (ID ${String(exec.id)}), ${describeAllowingById(step.policy)}`;
   }
   if (byId?.kind === 'shellPath') return withCommand(`: ${cause}. ${ALLOW_ANY_COMMAND}`, toIdCommand(step));
   const [command] = listAllowCommands([step], place);

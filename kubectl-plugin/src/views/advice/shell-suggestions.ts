@@ -22,7 +22,6 @@ const STATUS_IS_FULL =
  * sentence is replaced by the risks of the rule.
  */
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
-  ['injection', 'If you know that the application itself needs this shell command, allow it:'],
   ['textBesideInjection', 'To allow this shell command, if intended:'],
   [
     'wideText',
@@ -143,12 +142,6 @@ function remarksOn(entry: SuggestedEntry): readonly string[] {
 
 function adviseOnEntry(offer: ShellSuggestion, entry: SuggestedEntry | undefined, place: Outlet): Message[] {
   const steps = offer.steps.filter((step) => step.entry === entry);
-  if (
-    place === '--from-violations' &&
-    entry?.kind === 'leftOut' &&
-    steps.every(({ options }) => options.length === 0)
-  )
-    return [{ text: NO_NARROW_RULE }];
   const isOfOneCommand = entry?.kind === 'unlistable' && entry.cause !== 'varies';
   return SINGLE_OPTIONS.flatMap(([kind, text]) =>
     adviseOnKind(

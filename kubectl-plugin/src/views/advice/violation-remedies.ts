@@ -23,6 +23,7 @@ import {
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { type Prose, prose } from '../../base/prose.ts';
 import type { Line } from '../../base/line.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { toRuleContainer } from '../../rules/shell-policy.ts';
@@ -211,16 +212,26 @@ function findSiblings({ policy, policies }: Advice, record: ViolationRecord): re
  */
 export function fromViolationsCommand(
   policy: WorkloadPolicy,
-  records: readonly ViolationRecord[],
+  records: readonly AdvisedExec[],
   flag: Option['flag'],
+  reason = NEEDED,
 ): Command {
   const { metadata, spec } = policy;
-  const flags = ['--from-violations', ...records.flatMap(({ id }) => ['--id', id])];
+  const flags = ['--from-violations', ...records.flatMap(({ id }) => (id === undefined ? [] : ['--id', id]))];
   if (flag !== undefined) flags.push(`--${flag}`);
   if (records.some(({ containerName }) => !rulesOf(spec, containerName))) flags.push('--add-container');
   flags.push('-n', metadata.namespace);
-  if (records.some((record) => scopeFor(policy, record) !== undefined)) flags.push('--reason', NEEDED);
+  if (records.some((record) => scopeFor(policy, record) !== undefined)) flags.push('--reason', reason);
   return plugin`policy allow ${policyOperand(policy)} ${flags}`;
+}
+
+/**
+ * Says how to allow a suspected injection, as a clause. The quoted command lacks the ID on purpose, so that it allows
+ * nothing if somebody pastes it unread.
+ */
+export function describeAllowingById(policy: WorkloadPolicy): Prose {
+  const command = plugin`policy allow ${policyOperand(policy)} -n ${policy.metadata.namespace} --from-violations --id ID`;
+  return prose`put the ID of its violation into "${command.short()}"`;
 }
 
 /**

@@ -1,9 +1,10 @@
-// Lists the shell commands that `policy allow --from-violations -A` has left out, each with its reason. If a narrow
-// rule can allow a shell command, the list also has the command that adds the rule.
+// Lists the shell commands that `policy allow --from-violations` has left out, each with its reason. If a narrow rule
+// can allow a shell command, the list also says how to add the rule.
 import { type Prose, prose } from '../../base/prose.ts';
 import { type Command, plugin } from '../../base/command.ts';
 import { type Advice, advise, type AdvisedExec } from '../../advice/adviser.ts';
-import type { BulkException, LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
+import type { LeftCause, LeftEntry } from '../../advice/bulk-exceptions.ts';
+import { type LeftCommands, type ReviewedEntry, reviewLeftCommands } from '../../advice/command-review.ts';
 import { findDeclarable, listRemainingSuspects } from '../../advice/suspected-attacks.ts';
 import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
@@ -15,8 +16,14 @@ import type { Note } from '../../base/terminal.ts';
 import { BULK_REASON } from '../../forecast/bulk-exceptions.ts';
 import { counted } from '../../output/named.ts';
 import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from '../advice/shell-suggestions.ts';
-import { policyOperand, settingsCommand } from '../advice/violation-remedies.ts';
+import {
+  describeAllowingById,
+  fromViolationsCommand,
+  policyOperand,
+  settingsCommand,
+} from '../advice/violation-remedies.ts';
 import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
+import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { refOfRecord } from '../../model/namespace.ts';
 
 /**
@@ -24,8 +31,11 @@ import { refOfRecord } from '../../model/namespace.ts';
  */
 const REASONS: Readonly<Record<LeftCause, string>> = {
   suspected: 'the shell command may be an attack',
-  intrusion: 'another shell command of the same program may be an attack',
   addition: 'the shell command adds to another shell command of its container, so it may be an attack',
+  deniedOperator:
+    'the shell command was denied, and has a pipe, a redirection or a second command, which may have been injected',
+  coversAttack: 'a rule for the shell command would also allow a shell command that may be an attack',
+  intrusion: 'another shell command of the same program may be an attack',
   afterLoss:
     'some violations of the workload were lost. A shell command with a pipe, a redirection or a second command may be an attack on a command that was lost',
   droppedCaller: 'a program that is not from the image has started the shell, which may be an attack',
@@ -39,8 +49,7 @@ const REASONS: Readonly<Record<LeftCause, string>> = {
     'the violation names neither a workload nor an image, so an exception would cover the whole namespace',
   noText: 'the shell command was not recorded',
 };
-const WARNING =
-  'the following shell commands were not added to the policy, so protect mode denies them. If you know that the application needs one of them, allow it with the kubectl command that is printed below that shell command.';
+const WARNING = 'these shell commands were not added to the policy, so protect mode denies them.';
 const NO_PLACEHOLDER =
   'No placeholder can stand for the secret token in this shell command, so change the application to pass the token in an environment variable or a file.';
 const AS_CONSTANT =
@@ -51,32 +60,55 @@ const AS_CONSTANT =
  * unprintable characters before printing.
  * @param reason the value of `--reason` in the suggested commands
  */
-export function warnOfLeftCommands(grants: readonly BulkException[], reason: string): Note[] {
-  const all = grants.flatMap((grant) => grant.left.map((left) => ({ grant, left })));
+export function warnOfLeftCommands(grants: readonly LeftCommands[], reason?: string): Note[] {
+  const all = grants.map(reviewLeftCommands).flatMap((grant) => grant.left.map((left) => ({ grant, left })));
   const order = Object.keys(REASONS);
   all.sort((one, other) => order.indexOf(one.left.cause) - order.indexOf(other.left.cause));
   const details: Line[] = [];
   for (const [why, equal] of Map.groupBy(all, ({ grant, left }) => describeCause(grant, left))) {
     details.push(`Left out, because ${why}:`);
     for (const [grant, own] of Map.groupBy(equal, (each) => each.grant)) {
-      const entries = own.flatMap(({ left }) => describeEntry(grant, left, reason));
+      const entries = own.map(({ left }) => left);
+      const lines = entries.flatMap((left) => describeEntry(grant, left, reason));
+      lines.push(...adviseOnReview(grant, entries, reason));
       const [step] = grant.steps;
-      const isSuspected = own.some(({ left }) => left.cause === 'intrusion');
-      const ending =
-        isSuspected && step && grant.intrusion && describeLastingSuspicion(step, grant.intrusion);
-      if (ending) entries.push(ending);
-      details.push(...[describeReach(grant), ...entries.map(indentLine)].map(indentLine));
+      if (step && grant.intrusion && entries.some(({ cause }) => cause === 'intrusion'))
+        lines.push(describeLastingSuspicion(step, grant.intrusion));
+      details.push(...[describeReach(grant), ...lines.map(indentLine)].map(indentLine));
     }
   }
+  const named = all.filter(({ left }) => left.way === 'byId' && left.settings !== undefined);
+  for (const policy of new Set(named.map(({ grant }) => grant.policy)))
+    details.push(
+      prose`If you know that the application itself needs a shell command for which no command is printed, ${describeAllowingById(policy)}.`,
+    );
   return details.length === 0 ? [] : [{ warning: WARNING, details }];
 }
 
+/** Returns the one command that allows the listed shell commands which are not doubtful in themselves. */
+function adviseOnReview(
+  { policy, scope }: LeftCommands,
+  entries: readonly ReviewedEntry[],
+  reason: string | undefined,
+): Message[] {
+  const execs = entries.flatMap(({ way, steps }) =>
+    way === 'together' ? steps.map(({ exec }) => exec) : [],
+  );
+  if (execs.length === 0) return [];
+  const command = fromViolationsCommand(policy, execs, undefined, reason);
+  // Without `--workload`, the exception for an injected sidecar would name its image, and so cover other workloads.
+  const narrowed = scope?.workload ? command.with('--workload', workloadOperand(scope.workload)) : command;
+  return [
+    { text: 'If the application needs each of these shell commands, allow them:', commands: [narrowed] },
+  ];
+}
+
 /** Names the containers that the exception covers. */
-export function describeReach(grant: BulkException): string {
+export function describeReach(grant: LeftCommands): string {
   return describeCovered(grant) + (isTrial(grant.policy) ? ' (trial)' : '');
 }
 
-function describeCause({ intrusion }: BulkException, { cause }: LeftEntry): string {
+function describeCause({ intrusion }: LeftCommands, { cause }: LeftEntry): string {
   if (cause !== 'intrusion' || intrusion === undefined) return REASONS[cause];
   return `${describeAttack(intrusion)}. That may be an attack, and an attacker could have run these shell commands too`;
 }
@@ -87,7 +119,7 @@ function describeCause({ intrusion }: BulkException, { cause }: LeftEntry): stri
  */
 export function describeLastingSuspicion({ policy, policies, nowMs }: Advice, attack: AdvisedExec): Prose {
   const why =
-    'Neither an ordinary acknowledgement nor a new image ends the suspicion, because the workload may still be vulnerable. If it was an attack, check each shell command, and allow it separately.';
+    'Neither an ordinary acknowledgement nor a new image ends the suspicion, because the workload may still be vulnerable.';
   const declarable = findDeclarable(attack, { policy, policies });
   if (declarable !== undefined) {
     const { holder, violation } = declarable;
@@ -116,12 +148,17 @@ export function describeAttack(exec: AdvisedExec): string {
   return `${workload} ran \`${shellCommandOf(exec) ?? ''}\`, which adds to another of its shell commands`;
 }
 
-function describeEntry(grant: BulkException, left: LeftEntry, reason: string): Line[] {
-  const { entry, settings, token } = left;
+function describeEntry(grant: LeftCommands, left: ReviewedEntry, reason: string | undefined): Line[] {
+  const { entry, settings, token, way, steps } = left;
   if (entry.text === undefined) return [];
   const lines: Line[] = [toShellCommandLine(entry.text)];
   if (entry.kind === 'leftOut' || entry.kind === 'unlistable') lines.push(`  Reason: ${entry.why}.`);
   if (settings === undefined) return [...lines, `  ${NO_NARROW_RULE}`];
+  if (way !== 'alone') {
+    const ids = steps.flatMap(({ exec }) => exec.id ?? []);
+    const count = entry.count === 1 ? 'once' : `${entry.count} times`;
+    return lines.toSpliced(1, 0, `  ID ${ids.join(', ')}, seen ${count}`);
+  }
   const command = toCommand(grant, settings, reason);
   if (token === undefined) return [...lines, toCommandLine(command)];
   const withPlaceholder = adviseOnToken(grant, left, reason) ?? { text: NO_PLACEHOLDER };
@@ -134,7 +171,7 @@ function describeEntry(grant: BulkException, left: LeftEntry, reason: string): L
  * Returns undefined if no placeholder can be used there.
  */
 export function adviseOnToken(
-  grant: BulkException,
+  grant: LeftCommands,
   { token }: LeftEntry,
   reason = BULK_REASON,
 ): Message | undefined {
@@ -146,6 +183,10 @@ export function adviseOnToken(
   };
 }
 
-function toCommand({ policy, container, scope }: BulkException, settings: Settings, reason: string): Command {
+function toCommand(
+  { policy, container, scope }: LeftCommands,
+  settings: Settings,
+  reason: string | undefined,
+): Command {
   return settingsCommand(policy, container, settings, scope, reason);
 }
