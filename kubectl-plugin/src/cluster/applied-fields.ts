@@ -114,15 +114,33 @@ export function withLastApplied(object: Stored, paths: readonly FieldPath[]): Ku
 
 /**
  * Returns the policy with new `managedFields`, in which the spec fields that the plugin wrote belong to the tool that
- * applies the policy server-side, such as Argo CD. The parts from {@link findUnappliedParts} keep their owners. Returns
- * undefined if no tool applies the policy, or if the plugin owns no spec field.
+ * applies the policy server-side, such as Argo CD. Returns undefined if no tool applies the policy, or if there is no
+ * field to pass. The parts from {@link findUnappliedParts} keep their owners. So does a field that the tool's file lacks
+ * and the command has not changed, such as a learned path, because the tool's next apply would otherwise delete it.
  * The result must be sent in a separate request that changes no spec field. Otherwise the API server would make the
  * plugin the owner of the changed fields again.
  * @param before the policy before the command changed it
  */
 export function withFieldsOfApplier(object: Stored, before: Stored): KubeObject | undefined {
-  const own = listWriters(object).filter(({ manager }) => OWN_MANAGERS.includes(manager));
-  return withPassedFields(object, own, findUnappliedParts(before));
+  const parts = findUnappliedParts(before);
+  const applied = recordOf(specFieldsOf(findApplier(before) ?? {}));
+  const ownBefore = recordOf(listOwnEntries(before).map(specFieldsOf).reduce(joinFields, undefined));
+  const isKept = (keys: FieldPath): boolean => {
+    if (parts.some((part) => part.every((key, index) => key === keys[index]))) return true;
+    // A file that describes the whole policy has a mode, even if an earlier change has taken that field from the tool.
+    if (keys[0] === 'f:mode' || valueAt(ownBefore, keys) === undefined) return false;
+    const ofField = keys.filter((key) => key !== '.');
+    if (valueAt(applied, ofField) !== undefined) return false;
+    // The key of a list's item contains its value, and the key `.` has no value. Only a field's value can have changed.
+    if (!keys.every((key) => key.startsWith('f:'))) return true;
+    const path = ['spec', ...keys.map((key) => key.slice(2))];
+    return isDeepStrictEqual(valueAt(before, path), valueAt(object, path));
+  };
+  return withPassedFields(object, listOwnEntries(object), isKept);
+}
+
+function listOwnEntries(object: Stored): FieldsEntry[] {
+  return listWriters(object).filter(({ manager }) => OWN_MANAGERS.includes(manager));
 }
 
 /**
@@ -156,30 +174,27 @@ export function listOtherOwners(object: Stored): FieldsEntry[] {
 
 /**
  * Changes the owner of spec fields in a copy of the object's `managedFields`. The fields that `writers` own go to the
- * tool that applies the object server-side, such as Argo CD. The fields in `kept` keep their owners. Returns undefined
- * if no tool applies the object, or if `writers` is empty.
+ * tool that applies the object server-side, such as Argo CD. Returns undefined if no tool applies the object, or if
+ * there is no field to pass.
+ * @param isKept whether a field keeps its owner. It gets the keys that lead to the field, such as `['f:mode']`.
  */
 export function withPassedFields(
   object: Stored,
   writers: readonly FieldsEntry[],
-  kept: readonly FieldPath[] = [],
+  isKept: (keys: FieldPath) => boolean = () => false,
 ): KubeObject | undefined {
   const applier = findApplier(object);
-  if (applier === undefined || writers.length === 0) return undefined;
+  if (applier === undefined) return undefined;
   let applied = specFieldsOf(applier);
   const remaining = new Map<FieldsEntry, unknown>();
   for (const writer of writers) {
-    let passed = recordOf(specFieldsOf(writer));
-    let rest: Json | undefined;
-    for (const path of kept) {
-      const fields = valueAt(passed, path);
-      if (fields === undefined) continue;
-      rest = withValue(rest ?? {}, path, fields);
-      passed = withValue(passed, path, undefined);
-    }
+    const fields = recordOf(specFieldsOf(writer));
+    const passed = selectFields(fields, (keys) => !isKept(keys));
+    if (passed === undefined) continue;
     applied = joinFields(applied, passed);
-    remaining.set(writer, rest);
+    remaining.set(writer, selectFields(fields, isKept));
   }
+  if (remaining.size === 0) return undefined;
   remaining.set(applier, applied);
   const managedFields = (object.metadata.managedFields ?? []).map((entry) =>
     remaining.has(entry)
@@ -235,6 +250,21 @@ export function isAppliedByTerraform(object: Stored): boolean {
 
 export function specFieldsOf({ fieldsV1 }: { readonly fieldsV1?: unknown }): unknown {
   return recordOf(fieldsV1)['f:spec'];
+}
+
+/** Returns the part of a set of fields in the FieldsV1 format that `isSelected` accepts, or undefined if it is empty. */
+function selectFields(
+  fields: Json,
+  isSelected: (keys: FieldPath) => boolean,
+  parents: FieldPath = [],
+): Json | undefined {
+  const selected = Object.entries(fields).flatMap(([key, members]): [string, unknown][] => {
+    const keys = [...parents, key];
+    if (Object.keys(recordOf(members)).length === 0) return isSelected(keys) ? [[key, members]] : [];
+    const inner = selectFields(recordOf(members), isSelected, keys);
+    return inner === undefined ? [] : [[key, inner]];
+  });
+  return selected.length === 0 ? undefined : Object.fromEntries(selected);
 }
 
 /**

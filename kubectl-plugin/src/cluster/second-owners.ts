@@ -1,7 +1,9 @@
 // This file finds the spec fields that a commit to git cannot remove from a policy, because another field manager, such
-// as the controller during a promotion, wrote them first. The sync of such a commit succeeds, but a container or a
-// setting that the commit removed stays in force.
+// as the controller during a promotion, owns them too. The sync of such a commit succeeds, but a container, a setting or
+// a path that the file lacks stays in force.
 import { toExported } from './exported-policy.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { tryParseJson } from '@runtime-enforcer/api/schema/validators';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
 import {
@@ -34,6 +36,8 @@ export interface HeldFields {
    * from the file would not remove it from the cluster.
    */
   readonly shared: readonly string[];
+  /** The other field managers that apply spec fields server-side, such as a second team's pipeline. */
+  readonly otherAppliers: readonly string[];
 }
 
 /**
@@ -44,18 +48,27 @@ export function findHeldFields(policy: Stored): HeldFields | undefined {
   const applier = findApplier(policy);
   if (applier === undefined) {
     const removed = findUnrecorded(policy).map(({ text }) => text);
-    return removed.length === 0 ? undefined : { removed, shared: [] };
+    return removed.length === 0 ? undefined : { removed, shared: [], otherAppliers: [] };
   }
-  const fields = listOwnedFields(policy, listOtherOwners(policy).map(specFieldsOf));
+  const owners = listOtherOwners(policy);
+  const fields = listOwnedFields(policy, owners.map(specFieldsOf));
   if (fields.length === 0) return undefined;
+  const otherAppliers = owners.filter(({ operation }) => operation === 'Apply');
   const applied = recordOf(specFieldsOf(applier));
   const isApplied = ({ keys }: OwnedField): boolean => valueAt(applied, keys) !== undefined;
-  // The controller's webhook removes single items from a list, so an item stays only with the rules that contain it.
-  const toShared = ({ keys, path, text }: OwnedField): string =>
-    keys.length > path.length ? path.slice(0, -1).join('.') : text;
+  // The controller's webhook removes an item that leaves the file, unless another manager applies it too. Any other item
+  // stays only with the rules that contain it.
+  const toShared = ({ keys, path, text }: OwnedField): string => {
+    const isItem = keys.length > path.length;
+    const isAppliedTwice = otherAppliers.some(
+      (each) => valueAt(recordOf(specFieldsOf(each)), keys) !== undefined,
+    );
+    return isItem && !isAppliedTwice ? path.slice(0, -1).join('.') : text;
+  };
   return {
     removed: fields.filter((field) => !isApplied(field)).map(({ text }) => text),
     shared: [...new Set(fields.filter(isApplied).map(toShared))],
+    otherAppliers: otherAppliers.map(({ manager = '' }) => manager),
   };
 }
 
@@ -63,7 +76,8 @@ export function findHeldFields(policy: Stored): HeldFields | undefined {
  * Returns a warning about policy fields that a tool such as Argo CD cannot remove, because another field manager owns
  * them. The text has no final full stop. The caller must escape unprintable characters before printing it.
  */
-export function describeHeldFields({ removed, shared }: HeldFields): string {
+export function describeHeldFields(held: HeldFields): string {
+  const { removed, shared } = held;
   const parts = [
     'the tool that applies this policy cannot remove fields that another field manager wrote first, such as a promotion',
   ];
@@ -71,7 +85,16 @@ export function describeHeldFields({ removed, shared }: HeldFields): string {
     parts.push(`These fields stay in force although the applied file lacks them: ${removed.join(', ')}`);
   if (shared.length > 0)
     parts.push(`These fields would stay in force if you removed them from the file: ${shared.join(', ')}`);
-  return parts.join('. ');
+  return [...parts, ...describeOtherAppliers(held)].join('. ');
+}
+
+/** Returns a sentence without a final full stop if a handover would take fields from another file. */
+export function describeOtherAppliers({ otherAppliers }: HeldFields): string[] {
+  if (otherAppliers.length === 0) return [];
+  const names = otherAppliers.map((name) => quote(name)).join(' and ');
+  return [
+    `The policy was also applied by ${names}. If a second file is meant to add rules, do not hand the policy over, because the next sync would remove those rules`,
+  ];
 }
 
 /**
@@ -122,7 +145,8 @@ function listOwnedFields(policy: Stored, sets: readonly unknown[]): OwnedField[]
         found.set([...keys, key].join(), {
           keys: [...keys, key],
           path,
-          text: `${key.slice(2)} in ${path.join('.')}`,
+          // The API server escapes characters such as `&` in the key, so the item is parsed and written again.
+          text: `${JSON.stringify(tryParseJson(key.slice(2)))} in ${path.join('.')}`,
         });
     }
   };

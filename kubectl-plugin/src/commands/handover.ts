@@ -10,7 +10,7 @@ import {
   POLICIES,
 } from '../cluster/objects.ts';
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
-import { findHeldFields, withHandedOverFields } from '../cluster/second-owners.ts';
+import { describeOtherAppliers, findHeldFields, withHandedOverFields } from '../cluster/second-owners.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { CONTINUE, reporting, saying } from '../plans/plan.ts';
 
@@ -42,7 +42,8 @@ export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand
   const warning = isAppliedByTerraform(policy)
     ? 'the following fields of the policy are in the cluster but not in the Terraform file, and Terraform will not remove them. Add them to the file, or remove them from the policy yourself:'
     : 'the following fields of the policy are in the cluster but not in the file that your deployment tool, such as Argo CD or Helm, applies. The next sync removes them, unless you commit them first:';
-  return { notes: [{ warning, details }], question: CONTINUE, steps };
+  const ofOtherFiles = describeOtherAppliers(held).map((text) => escapeUnprintable(`${text}.`));
+  return { notes: [{ warning, details }, ...ofOtherFiles], question: CONTINUE, steps };
 });
 
 /**

@@ -76,13 +76,15 @@ it('does the same for a cluster policy', async () => {
   expect(await upgrade(spec)).toEqual(ofChart);
 });
 
-it('removes the second owner that the plugin of 0.4.0 has left, at the next change', async () => {
+it('ends a conflict with fields of the plugin at its next change, and passes on an earlier path only in a handover', async () => {
   const upgrade = releaseOf('old', 'WorkloadPolicy', 4);
   const ofChart = await upgrade(toSpec('protect', '/server'));
   const patch = JSON.stringify({ spec: toSpec('monitor', '/server', '/gzip') });
   await succeed(`kubectl patch wp old --field-manager kubectl-runtime_enforcer --type merge -p '${patch}'`);
   await expect(upgrade(toSpec('protect', '/server'))).rejects.toThrow('conflict');
   await succeed(`${PLUGIN} policy allow old app /tar`);
+  expect(await upgrade(toSpec('protect', '/server'))).toMatchObject(toSpec('protect', '/server', '/gzip'));
+  await succeed(`${PLUGIN} policy handover old`);
   expect(await upgrade(toSpec('protect', '/server'))).toEqual(ofChart);
 });
 
