@@ -15,11 +15,25 @@ import { findApplier, isAppliedByTerraform, isOfHelm3 } from './applied-fields.t
 import { findBuiltInWorkload, templatePolicy } from './workloads.ts';
 import type { Connection } from './connection.ts';
 
+/** A tool that applies objects from a repository. It manages an object that has one of its keys or its field manager. */
+interface Manager {
+  readonly tool: string;
+  /** The keys of labels and annotations. */
+  readonly keys: readonly string[];
+  readonly fieldManager?: string;
+  /** A further condition, for a tool whose keys other programs use too. */
+  readonly accepts?: (annotations: Readonly<Record<string, string>>) => boolean;
+}
+
 /**
- * The tools that apply objects from a repository, with the labels, annotations and field manager that identify each.
- * The first match wins. Argo CD and Flux can install Helm charts, so they come before Helm.
+ * Rancher's programs share a library that marks the objects which it applies with these keys. The annotation
+ * `owner-gvk` names the kind on whose behalf it does so. Fleet sets no such kind, or one of its own.
  */
-const MANAGERS = [
+const OBJECT_SET_KEYS = ['objectset.rio.cattle.io/hash', 'objectset.rio.cattle.io/id'];
+const OBJECT_SET_OWNER = 'objectset.rio.cattle.io/owner-gvk';
+
+/** The first match wins. Helm comes last, because most of the other tools can install Helm charts. */
+const MANAGERS: readonly Manager[] = [
   {
     tool: 'Argo CD',
     keys: ['argocd.argoproj.io/tracking-id', 'argocd.argoproj.io/instance'],
@@ -30,15 +44,45 @@ const MANAGERS = [
     keys: ['kustomize.toolkit.fluxcd.io/name', 'helm.toolkit.fluxcd.io/name'],
     fieldManager: 'kustomize-controller',
   },
+  {
+    tool: 'Config Sync',
+    keys: ['configmanagement.gke.io/managed', 'configsync.gke.io/manager'],
+    fieldManager: 'configsync.gke.io',
+    accepts: (annotations) => annotations['configmanagement.gke.io/managed'] !== 'disabled',
+  },
+  {
+    tool: 'k3s or RKE2',
+    keys: [OBJECT_SET_OWNER],
+    accepts: (annotations) => /^k3s\.cattle\.io\/.*Kind=Addon$/.test(annotations[OBJECT_SET_OWNER] ?? ''),
+  },
+  {
+    tool: 'Fleet',
+    keys: OBJECT_SET_KEYS,
+    accepts: (annotations) => annotations[OBJECT_SET_OWNER]?.startsWith('fleet.cattle.io/') ?? true,
+  },
   { tool: 'Helm', keys: ['meta.helm.sh/release-name'], fieldManager: 'helm' },
 ];
 
 /**
- * Matches the keys of the labels and annotations that Argo CD, Flux and Helm put on the objects that they manage, and
- * that Velero puts on restored objects.
+ * These match the keys of the labels and annotations that the tools put on the objects that they manage, and that Velero
+ * puts on restored objects.
  */
-const MARK =
-  /^(?:argocd\.argoproj\.io\/(?:tracking-id|instance|installation-id)|(?:kustomize|helm)\.toolkit\.fluxcd\.io\/name(?:space)?|meta\.helm\.sh\/.*|helm\.sh\/chart|velero\.io\/(?:backup|restore)-name)$/;
+const MARKS = [
+  /^argocd\.argoproj\.io\/(?:tracking-id|instance|installation-id)$/,
+  /^(?:kustomize|helm)\.toolkit\.fluxcd\.io\/name(?:space)?$/,
+  /^(?:configmanagement|configsync)\.gke\.io\//,
+  /^(?:config\.k8s\.io\/owning-inventory|applyset\.kubernetes\.io\/part-of)$/,
+  /^objectset\.rio\.cattle\.io\/(?:applied|hash|id|owner-(?:gvk|name|namespace))$/,
+  /^(?:meta\.helm\.sh\/.*|helm\.sh\/chart)$/,
+  /^velero\.io\/(?:backup|restore)-name$/,
+];
+/** The annotations that the author of a file may set for Config Sync. It rejects a file with any other key of its own. */
+const CONFIG_SYNC_SETTINGS: ReadonlySet<string> = new Set([
+  'configmanagement.gke.io/cluster-selector',
+  'configmanagement.gke.io/namespace-selector',
+  'configsync.gke.io/cluster-name-selector',
+  'configsync.gke.io/deletion-propagation-policy',
+]);
 
 const POLICY_KINDS: ReadonlySet<string | undefined> = new Set([
   WORKLOAD_POLICY_KIND,
@@ -132,15 +176,16 @@ function describeFate(object: Stored, write: 'changed' | 'deleted'): string {
   return `${tool} manages ${title} and can undo this change`;
 }
 
-/** Returns "Argo CD", "Flux" or "Helm" if that tool manages the object, and otherwise undefined. */
+/** Returns the name of the tool that manages the object, such as "Argo CD" or "Helm", or undefined if there is none. */
 export function findTool({
   metadata: { labels, annotations, managedFields = [] },
 }: Stored): string | undefined {
-  return MANAGERS.find(
-    ({ keys, fieldManager }) =>
-      keys.some((key) => (labels?.[key] ?? annotations?.[key]) !== undefined) ||
-      managedFields.some(({ manager }) => manager === fieldManager),
-  )?.tool;
+  return MANAGERS.find(({ keys, fieldManager, accepts = () => true }) => {
+    const hasKey = keys.some((key) => (labels?.[key] ?? annotations?.[key]) !== undefined);
+    const hasWritten =
+      fieldManager !== undefined && managedFields.some(({ manager }) => manager === fieldManager);
+    return (hasKey || hasWritten) && accepts(annotations ?? {});
+  })?.tool;
 }
 
 /**
@@ -159,19 +204,23 @@ export async function toFileLines(policy: Stored): Promise<readonly Verbatim[]> 
 }
 
 /**
- * Returns a copy of the object without the labels and annotations by which Argo CD, Flux or Helm track it. If the copy
- * kept them, the tool could mistake the copy for an object that it manages, and delete it.
+ * Returns a copy of the object without the labels and annotations by which a tool such as Argo CD tracks it. If the
+ * copy kept them, the tool could reject its file, or mistake the copy for an object that it manages, and delete it.
  * The `helm.sh/hook` annotations are written by the chart's author, so a file that replaces the object's source must
  * keep them. For a copy that is applied elsewhere, set `dropsHooks`.
  */
 export function withoutTracking<T extends Stored>(object: T, { dropsHooks = false } = {}): T {
   const isOfArgo = findTool(object) === 'Argo CD';
-  const isMark = ([key, value]: readonly [string, string]): boolean =>
-    MARK.test(key) ||
-    (dropsHooks && key.startsWith('helm.sh/hook')) ||
-    (key === 'app.kubernetes.io/managed-by' && value === 'Helm') ||
+  const isMark = ([key, value]: readonly [string, string]): boolean => {
+    if (key.startsWith('helm.sh/hook')) return dropsHooks;
+    if (key === 'app.kubernetes.io/managed-by')
+      return value === 'Helm' || value === 'configmanagement.gke.io';
     // Argo CD 2 tracks its objects by this common label.
-    (key === 'app.kubernetes.io/instance' && isOfArgo);
+    if (key === 'app.kubernetes.io/instance') return isOfArgo;
+    // Config Sync sets the value `enabled`. An author sets `disabled`, to make Config Sync leave the object alone.
+    if (key === 'configmanagement.gke.io/managed') return value !== 'disabled';
+    return MARKS.some((mark) => mark.test(key)) && !CONFIG_SYNC_SETTINGS.has(key);
+  };
   const kept = (texts: Readonly<Record<string, string>> = {}) =>
     Object.fromEntries(Object.entries(texts).filter((entry) => !isMark(entry)));
   const { labels, annotations } = object.metadata;
