@@ -1,6 +1,7 @@
-// The directory of `export --directory`: the names of its files, and the files that an export leaves outdated.
+// The directory of `export --directory`: the names of its files, and the files in it from which a tool such as Flux
+// applies a policy.
 import { existsSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join, resolve, sep } from 'node:path';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -8,11 +9,24 @@ import { listManifestFiles, quoteFile } from '../base/input-file.ts';
 import { readManifests } from '../base/manifest-files.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
+import { findTool } from '../cluster/git-managers.ts';
 import { specText, titleOfPolicy } from './compare-files.ts';
 
 export interface ExportedPolicy {
   readonly policy: KubeObject;
   readonly text: string;
+  /** The existing file that the policy replaces. Without it, the file's name follows from the policy's name. */
+  readonly file: string | undefined;
+}
+
+/** A file that defines a policy which a tool such as Flux manages. */
+export interface SourceFile {
+  readonly policy: KubeObject;
+  readonly file: string;
+  /** Whether the file has another spec than the cluster. */
+  readonly differs: boolean;
+  /** Why the export must not replace the file, such as `it has comments`. It is undefined if the export may. */
+  readonly obstacle: string | undefined;
 }
 
 /** Writes one file for each policy. All files share one directory, so that `kubectl apply -f` needs no recursion. */
@@ -23,7 +37,8 @@ export async function writePolicyFiles(
 ): Promise<void> {
   try {
     await mkdir(directory, { recursive: true });
-    for (const { policy, text } of exported) await writeFile(chooseFile(terminal, directory, policy), text);
+    for (const { policy, text, file } of exported)
+      await writeFile(file ?? chooseFile(terminal, directory, policy), text);
   } catch (cause) {
     const message = `cannot write to ${quoteFile(directory)}: ${describeError(cause)}`;
     throw new PluginError(message, undefined, { cause });
@@ -48,27 +63,50 @@ function chooseFile({ note }: Terminal, directory: string, { metadata }: KubeObj
   return earlier;
 }
 
-/** Returns the files of a directory that define one of these policies with another spec than the cluster has. */
-export async function findOutdatedFiles(
+/** Returns the files of a directory that define those of the policies that a tool such as Flux manages. */
+export async function findSourceFiles(
   directory: string,
   policies: readonly KubeObject[],
-): Promise<{ readonly file: string; readonly title: string }[]> {
-  if (policies.length === 0) return [];
-  const stored = new Map(policies.map((each) => [titleOfPolicy(each), each]));
-  const outdated = [];
-  for (const file of await listManifestFiles(directory).catch(skipUnreadable)) {
+): Promise<SourceFile[]> {
+  const managed = policies.filter((each) => findTool(each) !== undefined);
+  if (managed.length === 0) return [];
+  const stored = new Map(managed.map((each) => [titleOfPolicy(each), each]));
+  const sources: SourceFile[] = [];
+  // `resolve` keeps a directory that is named `-` from being read as standard input.
+  const path = directory === '-' ? resolve(directory) : directory;
+  for (const file of await listManifestFiles(path).catch(skipUnreadable)) {
     try {
-      for (const { kind, name, namespace, data } of await readManifests([file])) {
-        const title = titleOfPolicy({ kind, metadata: { name, namespace } });
-        const policy = stored.get(title);
-        if (policy !== undefined && specText(policy) !== specText(data as KubeObject))
-          outdated.push({ file, title });
+      const manifests = await readManifests([file]);
+      for (const { kind, name, namespace, data } of manifests) {
+        const policy = stored.get(titleOfPolicy({ kind, metadata: { name, namespace } }));
+        if (policy === undefined) continue;
+        const differs = specText(policy) !== specText(data as KubeObject);
+        const obstacle = manifests.length > 1 ? 'it has other objects too' : await findObstacle(file, policy);
+        sources.push({ policy, file, differs, obstacle });
       }
     } catch (error) {
       skipUnreadable(error);
     }
   }
-  return outdated;
+  const byPolicy = Map.groupBy(sources, ({ policy }) => policy);
+  // Kustomize can merge several files into one policy, so none of those files may get the whole policy.
+  return sources.map((each) =>
+    byPolicy.get(each.policy)?.length === 1
+      ? each
+      : { ...each, obstacle: 'another file names that policy too' },
+  );
+}
+
+/** Returns why the stored policy cannot replace a file that defines nothing but that policy, if there is a reason. */
+async function findObstacle(file: string, policy: KubeObject): Promise<string | undefined> {
+  if (file.endsWith('.json')) return 'it is not YAML';
+  const text = await readFile(file, 'utf8');
+  if (/(?:^|\s)#/.test(text)) return 'it has comments';
+  const isSubstituted =
+    findTool(policy) === 'Flux' &&
+    policy.metadata.annotations?.['kustomize.toolkit.fluxcd.io/substitute'] !== 'disabled';
+  if (text.includes('{{') || (isSubstituted && /\$[${]/.test(text))) return 'it has variables';
+  return undefined;
 }
 
 /** The directory can be empty, or can have files that are no manifests yet, such as the templates of a chart. */

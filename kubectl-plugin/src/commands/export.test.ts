@@ -79,7 +79,36 @@ it('keeps the annotations that users write, and drops those that record history'
   expect(parse(stdout)).toHaveProperty('metadata.annotations', kept);
 });
 
+const OF_CONFIG_SYNC = {
+  labels: {
+    'app.kubernetes.io/managed-by': 'configmanagement.gke.io',
+    'applyset.kubernetes.io/part-of': 'applyset-1',
+    'configsync.gke.io/declared-version': 'v1alpha1',
+  },
+  annotations: {
+    'config.k8s.io/owning-inventory': 'config-management-system_root-sync',
+    'configmanagement.gke.io/managed': 'enabled',
+    'configmanagement.gke.io/token': '1a2b',
+    'configsync.gke.io/manager': ':root',
+    'configsync.gke.io/resource-id': 'web',
+  },
+};
+const objectSetOf = (annotations: object) => ({
+  labels: { 'objectset.rio.cattle.io/hash': '1a2b' },
+  annotations: { 'objectset.rio.cattle.io/id': '', ...annotations },
+});
+const OF_K3S = objectSetOf({
+  'objectset.rio.cattle.io/applied': 'H4sI',
+  'objectset.rio.cattle.io/owner-gvk': 'k3s.cattle.io/v1, Kind=Addon',
+  'objectset.rio.cattle.io/owner-name': 'policies',
+  'objectset.rio.cattle.io/owner-namespace': 'kube-system',
+});
+const OF_FLEET = objectSetOf({ 'meta.helm.sh/release-name': 'shop' });
+
 it.each([
+  ['Config Sync', OF_CONFIG_SYNC],
+  ['k3s or RKE2', OF_K3S],
+  ['Fleet', OF_FLEET],
   ['Argo CD', { annotations: { 'argocd.argoproj.io/tracking-id': 'shop' } }],
   [
     'Argo CD',
@@ -101,6 +130,29 @@ it.each([
     stderr: `warning: WorkloadPolicy shop/web is left out, because ${tool} manages it. To export that policy anyway, pass its name\n`,
   });
   expect(await cluster.run('export web')).toEqual(await clusterWithPolicy().run('export'));
+});
+
+it.each([OF_CONFIG_SYNC, OF_K3S, OF_FLEET])(
+  'prints a file to commit that has only what its author wrote',
+  async (marks) => {
+    const written = {
+      'configmanagement.gke.io/cluster-selector': 'europe',
+      'configmanagement.gke.io/namespace-selector': 'shops',
+      'configsync.gke.io/cluster-name-selector': 'paris',
+      'objectset.rio.cattle.io/prune': 'false',
+    };
+    const cluster = clusterWithPolicy({ ...marks, annotations: { ...marks.annotations, ...written } });
+    const [, file = ''] = (await cluster.run('policy monitor web')).stderr.split('commit this file:\n');
+    expect(parse(file)).toHaveProperty('metadata', { name: 'web', namespace: 'shop', annotations: written });
+  },
+);
+
+it('exports a policy that Config Sync was told to leave alone, or that an operator of Rancher made', async () => {
+  const annotations = { 'configmanagement.gke.io/managed': 'disabled' };
+  const { stdout } = await clusterWithPolicy({ annotations }).run('export');
+  expect(parse(stdout)).toHaveProperty('metadata.annotations', annotations);
+  const ofOperator = objectSetOf({ 'objectset.rio.cattle.io/owner-gvk': '/v1, Kind=Service' });
+  expect(await clusterWithPolicy(ofOperator).run('export')).toEqual(await clusterWithPolicy().run('export'));
 });
 
 it('exports proposals on request, unless a policy has their name', async () => {
@@ -138,6 +190,9 @@ it.each([
   ['Argo CD', { annotations: { 'argocd.argoproj.io/tracking-id': 'shop' } }],
   ['Flux', { labels: { 'helm.toolkit.fluxcd.io/name': 'shop' }, managedFields: [{ manager: 'helm' }] }],
   ['Helm', { annotations: { 'meta.helm.sh/release-name': 'shop' } }],
+  ['Config Sync', OF_CONFIG_SYNC],
+  ['k3s or RKE2', OF_K3S],
+  ['Fleet', OF_FLEET],
 ])(
   'says that a change of an object of %s belongs in git, and prints it in a dry run',
   async (tool, metadata) => {
@@ -204,6 +259,51 @@ it.each(['cluster_images.yaml', '_cluster.images.yaml', 'renamed.yaml'])(
     expect(await readFile(file, 'utf8')).toContain('mode: monitor');
   },
 );
+
+const OF_FLUX = { labels: { 'kustomize.toolkit.fluxcd.io/name': 'shop' } };
+
+it.each([
+  ['shop.web.yaml', 'export'],
+  ['policy.yml', 'export -A'],
+  ['policy.yml', 'export web'],
+])('updates the file %s from which Flux applies a policy, with %s', async (name, command) => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'export-'));
+  const file = join(directory.path, name);
+  const cluster = clusterWithPolicy(OF_FLUX);
+  await writeFile(file, (await cluster.run('export web')).stdout);
+  await cluster.run('policy allow web app /c');
+
+  expect(await cluster.run(`${command} -d ${directory.path}`)).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('Wrote 1 file') as unknown,
+    stderr: '',
+  });
+  expect(await readdir(directory.path)).toEqual([name]);
+  expect(await readFile(file, 'utf8')).toContain('- /c\n');
+  expect(await cluster.run(`policy diff -A -f ${directory.path}`)).toMatchObject({ code: 0 });
+});
+
+it.each<[string, (text: string) => Record<string, string>]>([
+  ['it has comments', (text) => ({ 'a.yaml': text.replace('- /a', '- /a # for backups') })],
+  ['it has variables', (text) => ({ 'a.yaml': text.replace('- /a', '- /${TEAM}/a') })],
+  ['it has variables', (text) => ({ 'a.yaml': text.replace('- /a', "- '/{{ .Values.team }}/a'") })],
+  ['it has other objects too', (text) => ({ 'a.yaml': `${text}---\napiVersion: v1\nkind: ConfigMap\n` })],
+  ['it is not YAML', (text) => ({ 'a.json': JSON.stringify(parse(text)) })],
+  ['another file names that policy too', (text) => ({ 'a.yaml': text, 'b.yaml': text })],
+])('does not replace the file of a managed policy if %s', async (obstacle, toFiles) => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'export-'));
+  const cluster = clusterWithPolicy(OF_FLUX);
+  const files = toFiles((await cluster.run('export web')).stdout);
+  for (const [name, text] of Object.entries(files)) await writeFile(join(directory.path, name), text);
+  await cluster.run('policy allow web app /c');
+
+  const { code, stderr } = await cluster.run(`export -d ${directory.path}`);
+  expect(code).toBe(3);
+  expect(stderr).toMatch(new RegExp(`because ${obstacle}\\..* export web -n shop`, 's'));
+  expect(await readdir(directory.path)).toEqual(Object.keys(files));
+  for (const [name, text] of Object.entries(files))
+    expect(await readFile(join(directory.path, name), 'utf8')).toBe(text);
+});
 
 it('gives the file of a cluster policy a name that Helm renders', async () => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'export-'));

@@ -1,7 +1,7 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { escapeLine } from '../base/line.ts';
 import { plugin } from '../base/command.ts';
-import { prose } from '../base/prose.ts';
+import { prose, withCommand } from '../base/prose.ts';
 import { describeListedCredentials } from '../rules/listed-credentials.ts';
 import { toProposalVersion } from '@runtime-enforcer/api/learning/covered-proposal';
 import { promote, shortName } from '@runtime-enforcer/api/learning/promotion';
@@ -40,7 +40,7 @@ import { summarizeProposal } from '../review/proposal-summary.ts';
 import { findUnusualPaths } from '../review/unusual-paths.ts';
 import { describeCommit } from '../plans/steps/binding-step.ts';
 import { titleOfPolicy } from './compare-files.ts';
-import { findOutdatedFiles, writePolicyFiles } from './export-directory.ts';
+import { findSourceFiles, type SourceFile, writePolicyFiles } from './export-directory.ts';
 import { readPromotion } from './promote.ts';
 
 /** The options that `export --proposals` shares with `promote`. They affect how a proposal becomes a policy. */
@@ -113,19 +113,29 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
       'to export a proposal, add --proposals. The copy of a cluster policy in a namespace cannot be exported, so name the cluster policy instead',
     );
   }
-  const exported = all.filter((object) =>
-    names.length === 0
-      ? isUnmanaged(terminal, object)
-      : names.some((name, index) => isSelected(object, name, operands[index])),
+  const selected = all.filter(
+    (object) => names.length === 0 || names.some((name, index) => isSelected(object, name, operands[index])),
   );
+  const sources = directory === undefined ? [] : await findSourceFiles(directory, selected);
+  const replaced = new Map(
+    sources.flatMap(({ policy, file, obstacle }) => (obstacle === undefined ? [[policy, file]] : [])),
+  );
+  const withSource = new Set(sources.map(({ policy }) => policy));
+  const exported = selected.filter((object) => {
+    if (names.length > 0 || replaced.has(object)) return true;
+    return !withSource.has(object) && isUnmanaged(terminal, object);
+  });
   for (const object of exported) {
     for (const warning of describeApplyLimit(object)) writeNote(terminal, { warning });
     for (const clause of describeListedCredentials(object['spec']))
       terminal.note(escapeUnprintable(`warning: ${titleOfPolicy(object)}: ${clause}`));
   }
   const files = exported
-    .map((object) => withoutTracking(object, { dropsHooks: true }))
-    .map((policy) => ({ policy, text: escapeInQuotes(yamlText(toExported(policy))) }))
+    .map((object) => {
+      const file = replaced.get(object);
+      const policy = withoutTracking(object, { dropsHooks: file === undefined });
+      return { policy, file, text: escapeInQuotes(yamlText(toExported(policy))) };
+    })
     .sort((one, other) => compareText(sortKeyOf(one.policy), sortKeyOf(other.policy)));
   if (directory === undefined) {
     if (all.length === 0) terminal.note('No policies found.');
@@ -134,16 +144,21 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   }
   await writePolicyFiles(terminal, directory, files);
   terminal.write(`Wrote ${counted(files.length, 'file')} to ${quoteFile(directory)}.\n`);
-  const leftOut = names.length === 0 ? all.filter((object) => findTool(object) !== undefined) : [];
-  const outdated = await findOutdatedFiles(directory, leftOut);
-  for (const { title, file } of outdated)
-    terminal.note(
-      escapeUnprintable(
-        `warning: ${title} differs from its file ${quoteFile(file)}, so the next sync of that file can undo changes in the cluster. To update the file, export the policy by its name`,
-      ),
-    );
+  const outdated = sources.filter(
+    ({ differs, obstacle }) => names.length === 0 && differs && obstacle !== undefined,
+  );
+  for (const source of outdated) writeNote(terminal, describeOutdatedFile(source));
   return outdated.length > 0 ? EXIT_FINDING : EXIT_OK;
 };
+
+function describeOutdatedFile({ policy, file, obstacle = '' }: SourceFile): Note {
+  const { name, namespace } = policy.metadata;
+  const operands = namespace === undefined ? `cwp/${name}` : [name, '-n', namespace];
+  const warning = escapeUnprintable(
+    `${titleOfPolicy(policy)} differs from its file ${quoteFile(file)}, so the next sync of that file can undo changes in the cluster. The file was not replaced, because ${obstacle}. Print the policy, and copy the changes into the file:`,
+  );
+  return { warning: withCommand(warning, plugin`export ${operands}`) };
+}
 
 /**
  * Fetches the cluster policies that the user asked to export, and adds them to `all`. An operand of the form `cwp/NAME`
