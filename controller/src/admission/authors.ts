@@ -16,7 +16,7 @@ import { listExceptionKeys } from '@runtime-enforcer/api/policy/exceptions/excep
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionRequest, type AdmissionVerdict, ALLOWED } from './admission-review.ts';
-import { replaceAppliedLists } from './applied-lists.ts';
+import { removeDroppedItems } from './applied-lists.ts';
 import { exceptionsOf } from './exceptions.ts';
 import { reviewPauseRequest } from './pause-request.ts';
 
@@ -32,7 +32,7 @@ export function* recordAuthors(request: AdmissionRequest, now: Date): Steps<Admi
   const ofPause = reviewPauseRequest(request, now);
   if (ofPause !== undefined) return ofPause;
   // This comes first, because a removed path is a change of the spec whose author must be recorded.
-  const patch = replaceAppliedLists(request);
+  const patch = removeDroppedItems(request);
   const name = toUserName(user.username);
   const given = object.metadata.annotations ?? {};
   const previous = oldObject?.metadata.annotations ?? {};

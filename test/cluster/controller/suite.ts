@@ -12,10 +12,13 @@ const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
 /** The controller suite: the controller's process, webhooks and admission policies against a real control plane. */
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
-    report.note('more kills, revoked permissions, authors and reports run by name: npm test -- controller');
+    report.note(
+      'more kills, revoked permissions, authors, reports and histories of applies run by name: npm test -- controller',
+    );
   // Building takes minutes, so it happens here with progress output and outside the tests' time limits.
   await etcdBinaries();
   await helmBinary();
+  await helmBinary(3);
   if (scope === 'whole') await foreignResources();
   for (const program of PROGRAMS) await kubernetesBinary(program);
   return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')], {

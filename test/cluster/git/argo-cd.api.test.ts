@@ -32,6 +32,7 @@ import {
   readSection,
   succeed,
   toDeployment,
+  watchAllowList,
   withoutDrift,
   withoutPath,
 } from './shop-files.ts';
@@ -297,22 +298,35 @@ it('is degraded while a node cannot load the policy', async () => {
   await expectClusterEqualsGit();
 });
 
-it('removes a path from a promoted policy at once, and a setting after the repair that doctor prints', async () => {
+it('removes what leaves the file of a promoted policy, and what the file never had after the repair of doctor', async () => {
   await learn(shop, 'cart');
   await run(`${PLUGIN} promote deploy-cart --deny-drift`);
-  const file = withoutDrift(withoutPath(await run(`${PLUGIN} export deploy-cart`), '/usr/bin/wget'));
-  await commit({ 'cart-policy': file });
-  // Argo CD does not notice a setting that the file lacks and another field manager owns.
-  await expectApplication('shop');
-  expect(await readPolicy(shell, 'deploy-cart')).toBe('monitor /app/server /usr/bin/curl');
-  expect(await readDrift(shell, 'deploy-cart')).toBe('Deny');
-  const [finding] = await findingsOf('second-owners');
-  expect(finding?.message).toMatch(/the applied file lacks them: \S*drift/);
-  await run(finding?.repair ?? 'false');
-  await commit({ 'cart-policy': file.replace('mode: monitor', 'mode: protect') });
-  await expectClusterEqualsGit();
-  expect(await readPolicy(shell, 'deploy-cart')).toBe('protect /app/server /usr/bin/curl');
-  expect(await readDrift(shell, 'deploy-cart')).toBe('');
+  const first = withoutDrift(withoutPath(await run(`${PLUGIN} export deploy-cart`), '/usr/bin/wget'));
+  const second = withoutPath(first, '/usr/bin/curl').replace('mode: monitor', 'mode: protect');
+  const lists = await watchAllowList(plane.admin.client, 'deploy-cart', async () => {
+    for (const file of [first, second]) {
+      await commit({ 'cart-policy': file });
+      // Argo CD shows `Synced`, because it ignores a path or a setting that only another field manager owns.
+      await expectApplication('shop');
+    }
+    expect(await readDrift(shell, 'deploy-cart')).toBe('Deny');
+    const [finding] = await findingsOf('second-owners');
+    expect(finding?.message).toMatch(/the applied file lacks them: "\/usr\/bin\/wget" in \S*, \S*drift/);
+    const diff = await shell.plugin('policy diff deploy-cart -f -', { input: second });
+    expect(diff).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining(finding?.message ?? '') as unknown,
+    });
+    await run(finding?.repair ?? 'false');
+    // Argo CD now owns both, so it heals the policy without another commit.
+    await expect.poll(() => readDrift(shell, 'deploy-cart')).toBe('');
+    await expectClusterEqualsGit();
+  });
+  expect(lists).toEqual([
+    '/app/server /usr/bin/curl /usr/bin/wget',
+    '/app/server /usr/bin/wget',
+    '/app/server',
+  ]);
 });
 
 it('binds the first pods by autoBind, with a sync wave', async () => {

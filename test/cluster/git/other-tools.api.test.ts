@@ -19,6 +19,7 @@ import {
   readPolicy,
   succeed,
   toDeployment,
+  watchAllowList,
   withoutDrift,
   withoutPath,
 } from './shop-files.ts';
@@ -70,19 +71,41 @@ describe.each([
     expect(diff).toMatchObject({ code: 0, stderr: '' });
   });
 
-  it('removes a path from a promoted policy at once, and a setting after the command that policy diff prints', async () => {
+  it('removes what leaves the file of a promoted policy, and what the file never had after a handover', async () => {
     const name = `${tool}-promoted`;
     await sync(name, [toDeployment(name)]);
     await learn(node.cluster, name);
     await run(`${PLUGIN} promote deploy-${name} --deny-drift`);
     const reviewed = withoutDrift(withoutPath(await run(`${PLUGIN} export deploy-${name}`), '/usr/bin/wget'));
-    await expectSynced(name, reviewed, 'monitor /app/server /usr/bin/curl');
-    expect(await readDrift(node.shell, `deploy-${name}`)).toBe('Deny');
-    const { stderr } = await node.shell.plugin(`policy diff deploy-${name} -f -`, { input: reviewed });
-    await run(/lacks them: \S*drift.*: (kubectl .*)/.exec(stderr)?.[1] ?? expect.fail(stderr));
     const file = withoutPath(reviewed, '/usr/bin/curl').replace('mode: monitor', 'mode: protect');
-    await expectSynced(name, file, 'protect /app/server');
+    const lists = await watchAllowList(node.plane.admin.client, `deploy-${name}`, async () => {
+      await expectSynced(name, reviewed, 'monitor /app/server /usr/bin/curl /usr/bin/wget');
+      await expectSynced(name, withoutPath(reviewed, '/usr/bin/curl'), 'monitor /app/server /usr/bin/wget');
+      expect(await readDrift(node.shell, `deploy-${name}`)).toBe('Deny');
+      const { stderr } = await node.shell.plugin(`policy diff deploy-${name} -f -`, { input: file });
+      const repair = /lacks them: "\/usr\/bin\/wget" in \S*, \S*drift.*: (kubectl .*)/.exec(stderr)?.[1];
+      await run(repair ?? expect.fail(stderr));
+      await expectSynced(name, file, 'protect /app/server');
+    });
+    expect(lists).toEqual([
+      '/app/server /usr/bin/curl /usr/bin/wget',
+      '/app/server /usr/bin/wget',
+      '/app/server',
+    ]);
     expect(await readDrift(node.shell, `deploy-${name}`)).toBe('');
+  });
+
+  it('keeps every path in the first sync of a policy that the plugin has edited', async () => {
+    const name = `${tool}-edited`;
+    await sync(name, [toDeployment(name)]);
+    await learn(node.cluster, name);
+    await run(`${PLUGIN} promote deploy-${name}`);
+    await run(`${PLUGIN} policy allow deploy-${name} app /usr/bin/xz`);
+    await run(`${PLUGIN} policy protect deploy-${name} --yes`);
+    const file = await run(`${PLUGIN} export deploy-${name}`);
+    const paths = '/app/server /usr/bin/curl /usr/bin/wget /usr/bin/xz';
+    const firstSync = () => expectSynced(name, file, `protect ${paths}`);
+    expect(await watchAllowList(node.plane.admin.client, `deploy-${name}`, firstSync)).toEqual([paths]);
   });
 });
 

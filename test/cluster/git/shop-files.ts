@@ -3,10 +3,12 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { expect } from 'vitest';
 import { parseDocument } from 'yaml';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { documentBlocks, typedCommands } from '../../harness/checks/document-blocks.ts';
+import { watchStoredVersions } from '../../harness/control-plane/stored-versions.ts';
 import type { ClusterContents } from '../../harness/plugin/cluster-contents.ts';
 import type { PluginRunner } from '../../harness/plugin/plugin-runner.ts';
 
@@ -76,4 +78,20 @@ export async function readDrift(shell: PluginRunner, name: string): Promise<stri
 export async function readPolicy(shell: PluginRunner, name: string): Promise<string> {
   const fields = '{.spec.mode} {.spec.rulesByContainer.app.executables.allowed[*]}';
   return await succeed(shell, `kubectl get wp ${name} -n shop -o 'jsonpath=${fields}'`);
+}
+
+/** Runs `work`, and returns the distinct allow-lists that the policy's container has had meanwhile, in their order. */
+export async function watchAllowList(
+  client: ApiClient,
+  name: string,
+  work: () => Promise<unknown>,
+): Promise<string[]> {
+  const versions = await watchStoredVersions(client, { namespace: 'shop', name }, work);
+  const lists = versions.map(({ spec }) => {
+    const { rulesByContainer } = spec as {
+      rulesByContainer: { app: { executables: { allowed: string[] } } };
+    };
+    return rulesByContainer.app.executables.allowed.join(' ');
+  });
+  return lists.filter((list, index) => list !== lists[index - 1]);
 }
