@@ -79,3 +79,32 @@ WorkloadPolicy binds; `kind` and `name` identify the object's controller. A cust
 - name: owner
   expression: "variables.kind in variables.prefixes ? variables.prefixes[variables.kind] + '-' + variables.name : ''"
 {{- end }}
+
+{{/* The longest pause that a user can request. The admission policy `pause` and the controller both enforce it. */}}
+{{- define "runtime-enforcer.maxPause" -}}
+{{ .Values.rbac.maxPause | default "4h" }}
+{{- end }}
+
+{{/* The CEL variable that lists the labels and annotations that are set together with a new request for a pause. The
+controller's webhook removes them, so they can remain only if another webhook has had the last word. Two admission
+policies refuse such a write, and the API server reports only one refusal, so both policies must name the cause. */}}
+{{- define "runtime-enforcer.pauseAdditions" -}}
+- name: pauseAdditions
+  expression: >-
+    request.operation != 'UPDATE'
+    || variables.after.metadata.?annotations[?'runtimeenforcer.kubewarden.io/pause-request'].orValue('')
+    in ['', variables.before.metadata.?annotations[?'runtimeenforcer.kubewarden.io/pause-request'].orValue('')] ? []
+    : variables.after.metadata.?labels.orValue({}).filter(key, !key.startsWith('runtimeenforcer.kubewarden.io/')
+    && variables.after.metadata.labels[?key] != variables.before.metadata.?labels[?key]).map(key, 'the label ' + key)
+    + variables.after.metadata.annotations.filter(key, !key.startsWith('runtimeenforcer.kubewarden.io/')
+    && variables.after.metadata.annotations[?key] != variables.before.metadata.?annotations[?key])
+    .map(key, 'the annotation ' + key)
+{{- end }}
+
+{{- define "runtime-enforcer.pauseAdditionsRefusal" -}}
+messageExpression: >-
+  'a request for a pause must change nothing else, but this write also sets ' + variables.pauseAdditions.join(' and ')
+  + '. If a mutating webhook does that, ask an administrator to leave WorkloadPolicies out of its rule.'
+  + ' Until then, only a user who may update the policy can pause it'
+reason: Forbidden
+{{- end }}

@@ -216,7 +216,7 @@ it('cannot change or create a policy with a server-side apply', async () => {
   );
 });
 
-it('cannot change a rule with a JSON patch, whereas a role with patch alone still can', async () => {
+it('cannot change a rule with a JSON patch, and neither can a role with patch alone', async () => {
   const body = [{ op: 'replace', path: '/spec/mode', value: 'monitor' }];
   const patchType = 'application/json-patch+json';
   const request = {
@@ -230,7 +230,7 @@ it('cannot change a rule with a JSON patch, whereas a role with patch alone stil
 
   const clusterRules = [{ apiGroups: [GROUP], resources: ['workloadpolicies'], verbs: ['patch'] }];
   const { client } = await node.plane.serviceAccount('shop', 'pipeline', { clusterRules });
-  expect(await attempt(client, request)).toBe('done');
+  expect(await attempt(client, request)).toMatchObject(refusal('You also need the verb update or create'));
 });
 
 it('pauses a policy whose managedFields an administrator has cleared', async () => {

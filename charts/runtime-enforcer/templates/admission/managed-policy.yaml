@@ -79,10 +79,13 @@ spec:
       expression: >-
         request.operation == 'DELETE' && has(dyn(namespaceObject).metadata.deletionTimestamp)
         && authorizer.group('').resource('namespaces').subresource('finalize').check('update').allowed()
+    {{- include "runtime-enforcer.pauseAdditions" . | nindent 4 }}
   validations:
     - expression: variables.isManaged
       message: only the controller sets the label runtimeenforcer.kubewarden.io/cluster-policy, which marks the copies of a cluster policy. Remove the label
       reason: Forbidden
+    - expression: size(variables.pauseAdditions) == 0
+      {{- include "runtime-enforcer.pauseAdditionsRefusal" . | nindent 6 }}
     - expression: >-
         !variables.isManaged || variables.isRequest || variables.isCopyOfExceptions
         || variables.isRemovalOfAcknowledged || variables.isNamespaceDeletion

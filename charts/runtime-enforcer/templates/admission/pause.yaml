@@ -1,7 +1,8 @@
 # Guards the annotation with which a user asks the controller for temporary monitor mode. RBAC cannot limit `patch` to
-# one field, so this policy keeps a user with the verb `pause`, but without `update`, from changing anything else.
+# one field, so this policy keeps a user who has neither `update` nor `create` from changing anything else. That must
+# hold even without the verb `pause`, because a user with `admin` and the role on-call can pass on `patch` alone.
 # It does not depend on rbac.userRoles, because the controller trusts the annotation whichever roles exist.
-{{- $maxPause := .Values.rbac.maxPause | default "4h" }}
+{{- $maxPause := include "runtime-enforcer.maxPause" . }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -34,26 +35,48 @@ spec:
     # The first three lines are user=NAME, time=TIME and until=TIME. A request to end a pause has no time after until=.
     - name: lines
       expression: string(variables.after.metadata.annotations[variables.key]).split('\n', 4)
-    {{- range $name, $verb := dict "mayUpdate" "update" "mayPause" "pause" "mayPatch" "patch" }}
-    - name: {{ $name }}
-      expression: authorizer.requestResource.check('{{ $verb }}').allowed()
-    {{- end }}
+    # Tools that apply manifests often have `create` and `patch`, but not `update`.
+    - name: mayEdit
+      expression: >-
+        authorizer.requestResource.check('update').allowed() || authorizer.requestResource.check('create').allowed()
+    - name: mayPause
+      expression: authorizer.requestResource.check('pause').allowed()
     - name: changesOnlyRequest
       expression: >-
         [variables.before, variables.after].all(o,
         o.all(f, f == 'metadata' || variables.after[?f] == variables.before[?f])
-        && o.metadata.all(f, f == 'annotations' || variables.after.metadata[?f] == variables.before.metadata[?f])
+        && o.metadata.all(f, f in ['annotations', 'managedFields']
+        || variables.after.metadata[?f] == variables.before.metadata[?f])
         && o.metadata.?annotations.orValue({}).all(key, key == variables.key
         || variables.after.metadata.?annotations[?key] == variables.before.metadata.?annotations[?key]))
+    # The owners of a field decide whether a sync from git can remove the field, so they must not change. The controller's
+    # webhook restores `managedFields`. If that webhook is deleted, the entry for the plugin's request is the only new one.
+    - name: manager
+      expression: "'runtime-enforcer-pause'"
+    - name: entries
+      expression: '[variables.before, variables.after].map(o, o.metadata.?managedFields.orValue([]))'
+    - name: keepsOwners
+      expression: >-
+        variables.entries[0] == variables.entries[1]
+        || (variables.entries[0].filter(e, e.?manager.orValue('') != variables.manager)
+        == variables.entries[1].filter(e, e.?manager.orValue('') != variables.manager
+        || e.operation != 'Update' || e.?subresource.hasValue() || e.apiVersion != 'runtimeenforcer.kubewarden.io/v1alpha1'
+        || !(e.fieldsV1 in [{'f:metadata': {'f:annotations': {'f:' + variables.key: {}}}},
+        {'f:metadata': {'f:annotations': {'.': {}, 'f:' + variables.key: {}}}}])))
+    {{- include "runtime-enforcer.pauseAdditions" . | nindent 4 }}
   validations:
-    # `patch` is checked again because a role binding can end while its user's request is under way. That user would then
-    # look like one who has `patch` without `pause`.
+    - expression: request.operation == 'CREATE' || variables.mayEdit || variables.mayPause
+      message: >-
+        the verb patch alone does not let you change a WorkloadPolicy. You also need the verb update or create on
+        workloadpolicies, which are in the ClusterRole {{ include "runtime-enforcer.fullname" . }}-operator
+      reason: Forbidden
+    - expression: size(variables.pauseAdditions) == 0 || variables.mayEdit
+      {{- include "runtime-enforcer.pauseAdditionsRefusal" . | nindent 6 }}
     - expression: >-
-        request.operation == 'CREATE' || variables.mayUpdate || (!variables.mayPause && variables.mayPatch)
-        || variables.changesOnlyRequest
+        request.operation == 'CREATE' || variables.mayEdit || (variables.changesOnlyRequest && variables.keepsOwners)
       message: >-
         you may pause this policy but not update it, so you can change only the annotation
-        runtimeenforcer.kubewarden.io/pause-request. To write that annotation, run "kubectl runtime-enforcer unprotect" with --for
+        runtimeenforcer.kubewarden.io/pause-request. For any other change, ask a user who may update the policy
       reason: Forbidden
     - expression: '!variables.isNewRequest || variables.mayPause'
       message: >-
@@ -63,7 +86,7 @@ spec:
     - expression: "!variables.isNewRequest || variables.lines[0] == 'user=' + request.userInfo.username"
       message: the first line of the annotation runtimeenforcer.kubewarden.io/pause-request must name the user who writes it
       reason: Forbidden
-    # CEL has no clock. The controller's webhook checks that the line time= has the present time.
+    # CEL has no clock. The controller checks that the line time= has the present time.
     - expression: >-
         !variables.isNewRequest || variables.lines[2] == 'until='
         || timestamp(variables.lines[2].substring(6))

@@ -78,6 +78,10 @@ webhooks:
     admissionReviewVersions: [v1]
     sideEffects: None
     failurePolicy: {{ $failurePolicy }}
+    {{- if eq $name "check" }}
+    # A later webhook can add a label to a request for a pause. The second call removes that label.
+    reinvocationPolicy: IfNeeded
+    {{- end }}
     timeoutSeconds: {{ min $timeout 5 }}
     {{- include "runtime-enforcer.webhookClient" (list $ "/mutate-authors") | nindent 4 }}
     rules:

@@ -87,6 +87,11 @@ export const PLUGIN_MANAGER = 'kubectl-runtime_enforcer';
  * removes whatever a field manager named `kubectl…` has written.
  */
 export const TEMPORARY_EXCEPTIONS_MANAGER = 'runtime-enforcer-exceptions';
+/**
+ * The field manager with which the plugin writes a request for a pause. It tells the controller's webhook that the write
+ * is meant to change nothing else. The chart's admission policy `pause` has this name too.
+ */
+export const PAUSE_REQUEST_MANAGER = 'runtime-enforcer-pause';
 /** Annotation on the Helm chart's objects. It is absent if the chart was installed as a dependency of another chart. */
 export const ROOT_CHART_ANNOTATION = `${GROUP}/root-chart`;
 

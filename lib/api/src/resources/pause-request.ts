@@ -16,7 +16,7 @@ import { policyException, type PolicyException } from './policy-exception.ts';
 
 /**
  * How far the `time` of a request may be from the controller's clock. The admission policy has no clock, and limits only
- * the span from `time` to `until`, so a `time` in the future would allow a longer pause. A request from the past is
+ * the span from `time` to `until`, so a `time` in the future would pass with a later end. A request from the past is
  * refused because its author has been told that it failed.
  */
 export const MAX_REQUEST_AGE_MS = 30_000;
