@@ -40,7 +40,7 @@ it.each([
 
 it('keeps the suspicion after an ordinary acknowledgement, which can be followed by --harmless', async () => {
   const { cluster, web } = await startSuspected();
-  await cluster.run('policy ack --all --reason seen --yes --wait');
+  await cluster.run('policy ack --all --reason seen --yes --wait', { user: 'tom' });
   web.exec(...USUAL);
   await cluster.untilQuiet();
   expect(await cluster.run(`${PROTECT_READY} --dry-run`)).toMatch(
@@ -54,8 +54,15 @@ it('keeps the suspicion after an ordinary acknowledgement, which can be followed
   const listed: unknown = JSON.parse((await cluster.tryRun('violations --acknowledged -o json')).stdout);
   expect(listed).toHaveLength(2);
   expect(listed).toContainEqual(
-    expect.objectContaining({ arguments: ODD[1].command, acknowledgedReason: 'checked', harmless: true }),
+    expect.objectContaining({
+      arguments: ODD[1].command,
+      acknowledgedBy: 'tom',
+      acknowledgedReason: 'seen',
+      harmless: true,
+      declaredHarmless: { user: 'alice', reason: 'checked', time: expect.any(String) as unknown },
+    }),
   );
+  expect(await cluster.run('violations --acknowledged')).toMatch(/DECLARED BY[^]* seen +tom +yes +alice /);
   expect(JSON.stringify(cluster.policy('cluster-policy'))).not.toMatch(/lostEvidence|harmless-/);
 });
 

@@ -208,13 +208,16 @@ function rowsOf(object: KubeObject, wanted: Wanted, note: (line: Line) => void):
     const status = policyStatusOf(object);
     const place = { namespace: object.metadata.namespace ?? '', policy: object.metadata.name };
     const rows: readonly ViolationRow[] = wanted.acknowledged
-      ? status.acknowledgedViolations.map(({ violation, reason, acknowledgedBy, harmless }) => ({
-          ...place,
-          record: violation,
-          reason,
-          acknowledgedBy,
-          harmless,
-        }))
+      ? status.acknowledgedViolations.map(
+          ({ violation, reason, acknowledgedBy, harmless, declaredHarmless }) => ({
+            ...place,
+            record: violation,
+            reason,
+            acknowledgedBy,
+            harmless,
+            declaredHarmless,
+          }),
+        )
       : status.violations.map((record) => ({ ...place, record }));
     return rows.filter(({ record }) => wanted.filter?.(record) ?? true);
   } catch (error) {
@@ -287,7 +290,17 @@ function plainRow({
   reason,
   acknowledgedBy,
   harmless,
+  declaredHarmless,
   deniedBy,
 }: ViolationRow): object {
-  return { namespace, policy, ...record, deniedBy, acknowledgedReason: reason, acknowledgedBy, harmless };
+  return {
+    namespace,
+    policy,
+    ...record,
+    deniedBy,
+    acknowledgedReason: reason,
+    acknowledgedBy,
+    harmless,
+    declaredHarmless,
+  };
 }

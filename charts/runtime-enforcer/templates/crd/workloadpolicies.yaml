@@ -597,6 +597,25 @@ spec:
                       harmless:
                         type: boolean
                         description: True if the user declared that the violation was not an attack.
+                      declaredHarmless:
+                        type: object
+                        description: Set if the violation was declared harmless only after its acknowledgement.
+                        required:
+                          - reason
+                          - time
+                        properties:
+                          reason:
+                            type: string
+                            description: The reason given.
+                            maxLength: 1024
+                          user:
+                            type: string
+                            description: The user who declared it.
+                            maxLength: 253
+                          time:
+                            type: string
+                            description: When it was declared.
+                            format: date-time
                       acknowledgedAt:
                         type: string
                         description: When the violation was acknowledged.

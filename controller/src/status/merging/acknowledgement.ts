@@ -100,13 +100,26 @@ export function acknowledge(
     }
   }
   if (taken.length === 0) return { violations, acknowledgedViolations, taken, unknown };
+  const entries = taken.map((entry) => {
+    const first = acknowledgedViolations.find(({ violation }) => violation === entry.violation);
+    return first === undefined ? entry : withDeclaration(first, entry);
+  });
   const others = acknowledgedViolations.filter(
     ({ violation }) => !taken.some((each) => each.violation === violation),
   );
   return {
     violations: violations.filter(({ id }) => !takenIds.has(id)),
-    acknowledgedViolations: boundedAcknowledgements([...taken, ...others], Date.parse(now)),
+    acknowledgedViolations: boundedAcknowledgements([...entries, ...others], Date.parse(now)),
     taken,
     unknown,
   };
+}
+
+/** Marks an acknowledged violation as harmless, and keeps the author and the reason of its first acknowledgement. */
+function withDeclaration(
+  first: AcknowledgedViolation,
+  { reason, acknowledgedBy: user, acknowledgedAt: time }: AcknowledgedViolation,
+): AcknowledgedViolation {
+  const declaredHarmless = user === undefined ? { reason, time } : { reason, time, user };
+  return { ...first, harmless: true, declaredHarmless };
 }

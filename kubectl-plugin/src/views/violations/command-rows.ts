@@ -38,7 +38,15 @@ function toCommandKey(row: ViolationRow): string | undefined {
   return JSON.stringify([
     [namespace, workloadOfViolation(record), record.containerName],
     [row, ...others].map(({ policy }) => policy),
-    [record.action, deniedBy, record.reason, reason, acknowledgedBy],
+    [
+      record.action,
+      deniedBy,
+      record.reason,
+      reason,
+      acknowledgedBy,
+      row.harmless,
+      row.declaredHarmless?.user,
+    ],
     [record.executablePath, record.fileState, record.caller, record.origin, record.matchedUsers],
     shapesOf(structure),
   ]);

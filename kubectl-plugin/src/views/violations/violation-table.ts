@@ -2,6 +2,7 @@ import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { nameFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { AcknowledgedViolation } from '@runtime-enforcer/api/resources/workload-policy-status';
 import {
   type PolicyViolation,
   withRecordedArguments,
@@ -17,6 +18,7 @@ export interface ViolationRow extends PolicyViolation {
   readonly reason?: string;
   readonly acknowledgedBy?: string | undefined;
   readonly harmless?: boolean | undefined;
+  readonly declaredHarmless?: AcknowledgedViolation['declaredHarmless'];
   /** The name of another policy that denied the exec, if the listed policy only reported it. */
   readonly deniedBy?: string;
   /** If the row stands for several violations of one shell command, the number of that command's different values. */
@@ -77,6 +79,10 @@ export function violationColumns(
     ...only(
       rows.some(({ harmless }) => harmless),
       { title: 'HARMLESS', cell: ({ harmless }) => (harmless ? 'yes' : 'no') },
+    ),
+    ...only(
+      rows.some(({ declaredHarmless }) => declaredHarmless?.user !== undefined),
+      { title: 'DECLARED BY', overflow: 'verbatim', cell: (row) => row.declaredHarmless?.user ?? '-' },
     ),
     ...only(hasUsers, {
       title: 'LIKELY USER',

@@ -112,6 +112,11 @@ const acknowledgedViolation = object(
     acknowledgedBy: text({ max: MAX_USER_CHARACTERS }),
     /** True if the user declared that the violation was not an attack. */
     harmless: flag,
+    /** Who declared the violation harmless, and why, if that happened after the acknowledgement. */
+    declaredHarmless: object(
+      { reason: text({ max: MAX_MESSAGE_CHARACTERS }), time: timestamp },
+      { user: text({ max: MAX_USER_CHARACTERS }) },
+    ),
   },
 );
 

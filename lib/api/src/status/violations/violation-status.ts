@@ -68,9 +68,9 @@ export function boundedAcknowledgements(
   entries: readonly AcknowledgedViolation[],
   nowMs: number,
 ): readonly AcknowledgedViolation[] {
-  const describe = ({ violation, acknowledgedAt }: AcknowledgedViolation): Candidate => ({
+  const describe = ({ violation, acknowledgedAt, declaredHarmless }: AcknowledgedViolation): Candidate => ({
     ...toCandidate(violation),
-    precedenceMs: Date.parse(acknowledgedAt),
+    precedenceMs: Date.parse(declaredHarmless?.time ?? acknowledgedAt),
   });
   return withinLimits(entries, describe, nowMs, MAX_VIOLATION_RECORD_BYTES).kept;
 }
