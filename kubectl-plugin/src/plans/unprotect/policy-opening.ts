@@ -92,6 +92,8 @@ export class PolicyOpening {
    * `forbidden` if the user may not update the policy.
    */
   #outcome: KubeObject | 'unsent' | 'forbidden' = 'unsent';
+  #previous: PolicyOpening | undefined;
+  #next: PolicyOpening | undefined;
 
   constructor(connection: Connection, policy: WorkloadPolicy, opening: MonitorScope & Opening, task: Task) {
     const { name, namespace } = policy.metadata;
@@ -116,6 +118,12 @@ export class PolicyOpening {
     this.subject = `${holder.title} for ${describeScope(opening)}`;
   }
 
+  /** Makes this task and the previous one, which end two pauses of the same containers, report their success once. */
+  follow(previous: PolicyOpening): void {
+    this.#previous = previous;
+    previous.#next = this;
+  }
+
   get isForbidden(): boolean {
     return this.#outcome === 'forbidden' && !this.#request.isSent;
   }
@@ -123,11 +131,12 @@ export class PolicyOpening {
   planWrite(): Write {
     const write = async () => {
       this.#outcome = (await this.#source.update(this.#change).catch(ignoreForbidden)) ?? 'forbidden';
-      if (this.#outcome !== 'forbidden') return this.#outcome;
+      if (this.#outcome !== 'forbidden')
+        return this.#previous?.isForbidden === false ? SKIPPED : this.#outcome;
       if (this.task !== 'end' && !this.#isCopyMissing) await this.#request.send();
       return this.isForbidden ? SKIPPED : REQUESTED;
     };
-    return { write, ...this.#report };
+    return { write, ...this.#report, ...(this.#previous && { would: [] }) };
   }
 
   get #report(): Pick<Write, 'done' | 'would'> {
@@ -186,7 +195,7 @@ export class PolicyOpening {
         : `${this.#source.title} only reports until ${opening.until}, for ${describeScope(opening)}.`;
     return {
       check: async (attempt) => {
-        if (this.isForbidden) return { done: [] };
+        if (this.isForbidden || this.#next?.isForbidden === false) return { done: [] };
         if (this.#isCopyMissing) {
           const cause = `the namespace has no copy of ${this.#source.title}`;
           return { done: [`The nodes apply the change, but cannot confirm that, because ${cause}.`] };

@@ -110,8 +110,11 @@ export async function planTemporaryMonitor(
       if (!isReadable(policy) && isClosing) notes.push(describeUnseen(policy));
       if (isAffected) {
         const wanted = { ...place, ...opening };
-        for (const task of listTasks(policy, wanted, openings))
-          parts.push(new PolicyOpening(connection, policy, wanted, task));
+        const own = listTasks(policy, wanted, openings).map(
+          (task) => new PolicyOpening(connection, policy, wanted, task),
+        );
+        if (own[0] !== undefined) own[1]?.follow(own[0]);
+        parts.push(...own);
       }
       if (isAffected && isClosing) {
         const isEnded = exceptionsOf(policy).map(
