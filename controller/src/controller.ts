@@ -21,7 +21,7 @@ import {
   observeStartupTaints,
 } from './metrics.ts';
 import type { ControllerOptions } from './options.ts';
-import { observeExceptions } from './status/metrics/exception-metrics.ts';
+import { observeExceptions, observePauses } from './status/metrics/exception-metrics.ts';
 import { createSessionStore } from './status/pods/session-store.ts';
 import type { StatusLoopOptions } from './status/status-loop.ts';
 import { createStatusMetrics } from './status/metrics/status-metrics.ts';
@@ -63,6 +63,7 @@ export function createController(parts: ControllerParts): Controller {
   /** The leader's tasks, from which most metrics read. It is undefined while this replica is not the leader. */
   let tasks: LeaderTasks | undefined;
   const clusterPolicies = () => tasks?.clusterPolicies.policies() ?? [];
+  const pauseHistory = () => tasks?.pauseHistory;
   const gauges = () => tasks?.statusLoop.gauges();
 
   const metrics = createControllerMetrics({
@@ -87,6 +88,7 @@ export function createController(parts: ControllerParts): Controller {
     reportsMissingDriver: options.reportsMissingDriver,
     startupTaint: options.startupTaint,
     exemptNamespaces,
+    maxPauseMs: options.maxPauseMs,
     status: {
       ...agents,
       namespace,
@@ -97,12 +99,13 @@ export function createController(parts: ControllerParts): Controller {
       agentPlacement: options.agentPlacement,
       sessionsOf: sessions?.sessionsOf,
       reports: managedBy === undefined ? undefined : { managedBy, types },
-      metrics: createStatusMetrics(metrics.registry, gauges, clusterPolicies),
+      metrics: createStatusMetrics(metrics.registry, gauges, { history: pauseHistory, clusterPolicies }),
       emit,
     },
   };
   observeClusterPolicies(metrics.registry, () => tasks?.clusterPolicies.statuses() ?? new Map());
   observeExceptions(metrics.registry, { policies: () => gauges()?.policies() ?? [], clusterPolicies });
+  observePauses(metrics.registry, pauseHistory, options.maxPauseMs);
   observeStartupTaints(metrics.registry, () => tasks?.taintRemover?.taintedNodes() ?? []);
   const leadership: Leadership = createLeadership({
     client,

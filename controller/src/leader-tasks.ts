@@ -1,12 +1,14 @@
 // Creates the tasks that only the leader runs. They are created anew each time this replica becomes the leader.
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createEventRecorder, type EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createMissingDriverReporter } from './certificates/missing-driver.ts';
 import { ClusterPolicyLoop } from './cluster-policies/cluster-policy-loop.ts';
 import { addExceptionExpiry } from './exceptions/exception-expiry.ts';
+import { PauseHistory } from './exceptions/pause-history.ts';
 import { addPauseRequests } from './exceptions/pause-requests.ts';
 import type { ControllerMetrics } from './metrics.ts';
 import { createPromotion, type Promotion } from './promotion/promotion-loop.ts';
@@ -16,6 +18,12 @@ import { type Task, Watches } from './watches.ts';
 
 const FLUSH_MS = 1_000;
 const COMPONENT = 'runtime-enforcer-controller';
+/**
+ * A request for a pause expires after 30 seconds, so the leader must notice a stalled watch of the policies well before
+ * that. The API server is asked to end each watch within 10 seconds, so a watch that is silent for 15 seconds has failed.
+ * The next watch resumes where the previous one ended, without listing the policies again.
+ */
+const POLICY_WATCHES = { watchSeconds: 5, silenceMs: 15_000, stableMs: 4_000, listSeconds: 300 };
 
 export interface LeaderTasksContext {
   /** The name of the controller's pod, which appears as the source of Events. */
@@ -29,6 +37,7 @@ export interface LeaderTasksContext {
    */
   readonly startupTaint: string | undefined;
   readonly exemptNamespaces: readonly string[];
+  readonly maxPauseMs: number;
   readonly status: Omit<StatusLoopOptions, 'client' | 'watches' | 'events' | 'log'>;
 }
 
@@ -37,6 +46,7 @@ export interface LeaderTasks extends Task {
   readonly promotion: Promotion;
   readonly statusLoop: StatusLoop;
   readonly clusterPolicies: ClusterPolicyLoop;
+  readonly pauseHistory: PauseHistory;
   readonly taintRemover: StartupTaintRemover | undefined;
 }
 
@@ -54,16 +64,22 @@ export function createLeaderTasks(client: ApiClient, context: LeaderTasksContext
     });
   const events = createRecorder();
   const exceptionEvents = createRecorder();
-  const watches = new Watches({ client, log });
+  const watches = new Watches({
+    client,
+    log,
+    timingsByResource: new Map([[WORKLOAD_POLICIES, POLICY_WATCHES]]),
+  });
   const shared = { client, watches, events, log };
 
   const statusLoop = new StatusLoop({ ...shared, ...status });
-  addExceptionExpiry({ ...shared, events: exceptionEvents });
-  addPauseRequests({ ...shared, events: exceptionEvents });
+  const pauseHistory = new PauseHistory(context.maxPauseMs);
+  addExceptionExpiry({ ...shared, events: exceptionEvents }, pauseHistory);
+  addPauseRequests({ ...shared, events: exceptionEvents }, context.maxPauseMs);
   if (reportsMissingDriver) watches.run(createMissingDriverReporter({ ...shared, namespace, agentSelector }));
   watches.run(createEventTask([events, exceptionEvents]));
   return {
     statusLoop,
+    pauseHistory,
     promotion: createPromotion({
       ...shared,
       observe: (outcome, durationMs) => metrics.promotion(outcome, durationMs),

@@ -15,6 +15,7 @@ describe('readControllerOptions', () => {
     expect(read([])).toEqual({
       logLevel: 'info',
       exemptNamespaces: [],
+      maxPauseMs: 4 * 3_600_000,
       health: { host: '', port: 8081 },
       metrics: { address: undefined, secure: true, certificates: webhookCertificates },
       election: undefined,

@@ -144,6 +144,11 @@ export const FLAGS = {
     value: 'NAME,...',
     help: 'namespaces that, like kube-system, get a cluster policy only if its selector lists them by name',
   },
+  'max-pause': {
+    value: 'TIME',
+    help: 'the longest pause that a user with the verb pause can request; the controller shortens longer ones',
+    default: '4h',
+  },
   'session-config-map': {
     value: 'NAME',
     help: 'record who runs kubectl exec and kubectl debug in this ConfigMap; without this flag, no user is recorded',
@@ -239,6 +244,7 @@ export interface ControllerOptions {
    */
   readonly startupTaint?: string;
   readonly exemptNamespaces: readonly string[];
+  readonly maxPauseMs: number;
   readonly status: {
     readonly intervalMs: number;
     readonly agentPort: number;
@@ -342,6 +348,7 @@ export function readControllerOptions(
     },
     reportsMissingDriver: flags.isTrue('report-missing-csi-driver'),
     exemptNamespaces: flags.parse('exempt-namespaces', parseNamespaces),
+    maxPauseMs: flags.parse('max-pause', (text) => parseDurationMs(text, MAX_LIFETIME_MS)),
     status,
   };
   if (kubeconfig) options.kubeconfig = kubeconfig;

@@ -17,6 +17,7 @@ import {
   type ReflectorTimings,
   type WatchedObjects,
 } from '@runtime-enforcer/kube/reflector';
+import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 
 /** The objects of one watch. Views share the watch if their resource, namespace and selectors are equal. */
@@ -53,6 +54,8 @@ interface WatchesOptions {
   readonly client: ApiClient;
   readonly log: Logger;
   readonly timings?: Partial<ReflectorTimings>;
+  /** Timings for the watches of single resources. They apply whichever view asks for the watch first. */
+  readonly timingsByResource?: ReadonlyMap<Resource, Partial<ReflectorTimings>>;
 }
 
 /** Create all views and tasks before `start`. A view that is added later would miss the first list. */
@@ -115,7 +118,8 @@ class SharedWatch {
   readonly #errorHandlers: ((retryMs: number) => void)[] = [];
   #isSynced = false;
 
-  constructor(source: Source, { client, log, timings }: WatchesOptions, stopping: AbortSignal) {
+  constructor(source: Source, options: WatchesOptions, stopping: AbortSignal) {
+    const { client, log, timings, timingsByResource } = options;
     const receivers = this.#receivers;
     const update = (write: (store: ObjectStore<unknown>, index: number) => StoreChange<unknown>[]) =>
       receivers.flatMap((receiver, index) =>
@@ -124,7 +128,7 @@ class SharedWatch {
     this.reflector = createReflector({
       ...source,
       client,
-      timings: { ...source.timings, ...timings },
+      timings: { ...source.timings, ...timingsByResource?.get(source.resource), ...timings },
       store: {
         put: (object) => update((store) => store.put(object)),
         remove: (object) => update((store) => store.remove(object)),

@@ -1,5 +1,6 @@
 // `unprotect --for` by a user who may only view and pause the policies of the namespace `shop`. The cluster in memory has
 // no admission policies, so test/cluster/kubectl/on-call.api.test.ts checks what the API server refuses this user.
+import { exceptionKey } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
   API_VERSION,
   PAUSE_REQUEST_ANNOTATION,
@@ -26,6 +27,7 @@ import { MINER } from './rounds/scene.ts';
 
 const [OLGA, OMAR] = [{ user: 'olga' }, { user: 'omar' }];
 const ON_CALL = [OLGA.user, OMAR.user];
+const HOUR_MS = 3_600_000;
 const PAUSE_WEB = 'unprotect deploy/web --for 10m --reason incident';
 const END_WEB = 'unprotect deploy/web --for 0';
 /** The WorkloadPolicy that each form of `protect` puts into the namespace. */
@@ -62,9 +64,9 @@ async function writeRequest(cluster: MemoryCluster, name: string, text: string):
   });
 }
 
-function requestAt(offsetMs: number): string {
+function requestAt(offsetMs: number, spanMs = HOUR_MS): string {
   const at = (ms: number) => new Date(Date.now() + offsetMs + ms).toISOString();
-  return formatPauseRequest({ user: 'admin', time: at(0), until: at(3_600_000), reason: 'by hand' });
+  return formatPauseRequest({ user: 'admin', time: at(0), until: at(spanMs), reason: 'by hand' });
 }
 
 /** Previews an action of the browser page, lets the user read for a while, and confirms it. */
@@ -142,8 +144,101 @@ describe.each<Scope>(['cluster', 'namespace shop'])('under protect %s', (scope) 
     expect(outcomes()).toEqual(['reported', 'denied']);
 
     await cluster.run(PAUSE_WEB, OLGA);
-    await cluster.run(END_WEB);
+    for (const [option, line] of [
+      ['--dry-run=client', /^Would end /gm],
+      ['', /^Ended .*\n.* has taken effect/gm],
+    ] as const) {
+      const output = await cluster.run(`${END_WEB} ${option}`);
+      expect(output.match(line), output).toHaveLength(1);
+      expect(output.match(/temporary monitor mode of/g), output).toHaveLength(option === '' ? 2 : 1);
+    }
     expect(outcomes()).toEqual(['denied', 'denied']);
+  });
+
+  it("shortens a request that exceeds the limit, and leaves an administrator's longer pause alone", async () => {
+    const { cluster, outcomes } = await startProtected(scope);
+    await cluster.run('unprotect deploy/cart --for 24h --reason maintenance');
+    await cluster.run('unprotect deploy/web --for 4h --reason incident', OLGA);
+    await writeRequest(cluster, name, requestAt(0, 1_000 * HOUR_MS));
+    await cluster.untilQuiet();
+    expect(messagesOf(cluster, 'PauseShortened')).toEqual([
+      expect.stringMatching(/in namespace shop .* names admin/),
+    ]);
+    expect(await cluster.run('policy exceptions')).toMatch(/admin +in 4 hours +by hand/);
+    await cluster.skip('239m');
+    await cluster.untilQuiet();
+    expect(outcomes()).toEqual(['reported', 'reported']);
+    await cluster.advance('1m');
+    expect(outcomes()).toEqual(['denied', 'reported']);
+  });
+
+  it('shortens a stored pause that exceeds the limit, and keeps its author', async () => {
+    const { cluster, outcomes } = await startProtected(scope);
+    await cluster.run(PAUSE_WEB.replace('web', 'cart'), OLGA);
+    await cluster.controller.stop();
+    const { metadata } = cluster.policy(name) ?? expect.fail();
+    const [honest = {}] = readStoredExceptions(metadata).exceptions;
+    const forged = {
+      ...honest,
+      workload: { kind: 'Deployment', name: 'web' },
+      until: '2099-01-01T00:00:00Z',
+    };
+    const pausedBy = JSON.stringify({ olga: [exceptionKey(honest)], root: [exceptionKey(forged)] });
+    const annotations = { [PAUSED_BY_ANNOTATION]: pausedBy };
+    await cluster.request({
+      method: 'PATCH',
+      path: objectPath({ resource: POLICIES, namespace: 'shop', name }),
+      patchType: 'application/merge-patch+json',
+      body: { metadata: withStoredExceptions({ annotations }, toStoredExceptions([honest, forged])) },
+    });
+    await cluster.controller.start();
+    await cluster.untilQuiet();
+    expect(messagesOf(cluster, 'PauseShortened')).toEqual([expect.stringContaining('instead of 2099')]);
+    const listed = await cluster.run('policy exceptions');
+    expect(listed).toMatch(/root +in 4 hours/);
+    expect(listed).toMatch(/olga +in 10 minutes/);
+    await cluster.skip('4h');
+    await cluster.untilQuiet();
+    expect(outcomes()).toEqual(['denied', 'denied']);
+  });
+
+  it.each([OLGA, { user: 'alice' }])(
+    'names $user for an exec in a pause that no scrape saw, whoever pauses next',
+    async (first) => {
+      const { cluster, web } = await startProtected(scope);
+      await cluster.run(PAUSE_WEB, first);
+      web.exec(...MINER);
+      await cluster.advance('3s');
+      await cluster.run(END_WEB, first);
+      await cluster.run(PAUSE_WEB, OMAR);
+      await cluster.untilQuiet();
+      expect(await cluster.alerts()).toMatchObject([{ outcome: 'ran', opened_by: first.user }]);
+      web.exec(...MINER);
+      await cluster.untilQuiet();
+      expect(await cluster.alerts()).toMatchObject([{ outcome: 'ran', opened_by: 'omar' }]);
+    },
+  );
+
+  it('adds up the pauses of a workload and of its namespace, until there is a break', async () => {
+    const { cluster } = await startProtected(scope);
+    const hoursLeft = async () => {
+      const series = await cluster.controller.series('runtime_enforcer_pause_limit_timestamp_seconds');
+      const ofWeb = series.filter(({ labels }) => JSON.stringify(labels).includes('web'));
+      return ofWeb.map(({ value }) => Math.round((value * 1_000 - Date.now()) / HOUR_MS));
+    };
+    const pause = async (operands: string, user: typeof OLGA) => {
+      await cluster.run(`unprotect ${operands} --for 2h --reason incident`, user);
+      await cluster.skip('119m');
+      await cluster.untilQuiet();
+      return await hoursLeft();
+    };
+    expect(await pause('deploy/web', OLGA)).toEqual([2]);
+    expect(await pause('deploy/web', OMAR)).toEqual([0]);
+    expect(await pause('namespace shop', OLGA)).toEqual([-2]);
+    await cluster.skip('10m');
+    await cluster.untilQuiet();
+    expect(await hoursLeft()).toEqual([]);
+    expect(await pause('deploy/web', OLGA)).toEqual([2]);
   });
 
   it('survives changes of the rules, of which policy protect says that they do not end it', async () => {
@@ -257,11 +352,35 @@ it('applies a file that was saved while a request was waiting, and ignores that 
   }
 });
 
-it('fails if no leader answers, and a later leader drops the request', async () => {
+it("pauses although the leader's watch of the policies has stalled", async () => {
   const { cluster, outcomes } = await startProtected('cluster');
-  const held = cluster.api.holdEvents((_, user) => user === CONTROLLER_USER);
-  expect(await cluster.run(PAUSE_WEB, { ...OLGA, exitCode: 1 })).toContain('because no controller');
-  held.release();
+  // The watches that are open now are those that get a bookmark. Later ones work.
+  const stalled = new Set<unknown>();
+  cluster.api.sendBookmarks((request, user) => {
+    if (user === CONTROLLER_USER && request.path.endsWith('/workloadpolicies')) stalled.add(request);
+    return true;
+  });
+  await cluster.advance('1ms');
+  cluster.api.holdEvents((request) => stalled.has(request));
+  await cluster.run(PAUSE_WEB, OLGA);
+  expect(outcomes()).toEqual(['reported', 'denied']);
+});
+
+it('fails if the leader cannot read the policies, and the leader later drops the request', async () => {
+  const { cluster, outcomes } = await startProtected('cluster');
+  const events = cluster.api.holdEvents((_, user) => user === CONTROLLER_USER);
+  const { intercept } = cluster.api;
+  cluster.api.intercept = async (moment, request, user) => {
+    if (user === CONTROLLER_USER && request.path.endsWith('/workloadpolicies'))
+      throw new ApiError(request.path, 503, {});
+    await intercept(moment, request, user);
+  };
+  expect(await cluster.run(PAUSE_WEB, { ...OLGA, exitCode: 1 })).toContain(
+    'has not carried out your request in time',
+  );
+  cluster.api.intercept = intercept;
+  events.release();
+  await cluster.advance('1m');
   await cluster.untilQuiet();
   expect(outcomes()).toEqual(['denied', 'denied']);
   expect(messagesOf(cluster, 'PauseRefused')).toEqual([expect.stringContaining("controller's clock")]);
@@ -286,6 +405,7 @@ it('refuses a request by hand that is junk or starts in the future, and accepts 
   const { cluster, outcomes } = await startProtected('cluster');
   for (const [text, problem] of [
     ['{"mode":"monitor"}', 'is not a request'],
+    [requestAt(0).replace('user=admin', 'user=root'), 'must name the user who writes it'],
     [requestAt(86_400_000), "controller's clock"],
     [requestAt(0).replace(/until=.*/, 'until=never'), 'is not a time'],
     [requestAt(0).replace('workload=', 'workload=a b/c'), 'workload.kind'],

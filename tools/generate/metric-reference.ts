@@ -5,7 +5,10 @@ import {
   observeExportLosses,
   observeStartupTaints,
 } from '@runtime-enforcer/controller/metrics';
-import { observeExceptions } from '@runtime-enforcer/controller/status/metrics/exception-metrics';
+import {
+  observeExceptions,
+  observePauses,
+} from '@runtime-enforcer/controller/status/metrics/exception-metrics';
 import { createStatusMetrics } from '@runtime-enforcer/controller/status/metrics/status-metrics';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
 import { observeExportSettings } from '@runtime-enforcer/telemetry/export-metric';
@@ -63,6 +66,7 @@ export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly 
       createStatusMetrics(registry, UNREAD);
       observeClusterPolicies(registry, UNREAD);
       observeExceptions(registry, UNREAD);
+      observePauses(registry, UNREAD, UNREAD);
       observeStartupTaints(registry, UNREAD);
       observeExportLosses(registry, UNREAD);
       observeExportSettings(registry, UNREAD);

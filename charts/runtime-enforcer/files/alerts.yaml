@@ -129,6 +129,27 @@ groups:
             The exception applies to {{ $labels.covers }}. When the exception ends, the programs that only it allows become
             violations again, and protect mode denies them. Renew the exception if they are still needed. To list the
             exceptions, run: kubectl runtime-enforcer policy exceptions -A
+      # A new leader does not know the pauses that were renewed, so the rule keeps the earliest time that it has seen.
+      - record: runtime_enforcer:pause_limit_timestamp_seconds:min
+        expr: |
+          min by (cluster, k8s_namespace_name, covers) (
+            runtime_enforcer_pause_limit_timestamp_seconds
+            or label_replace(last_over_time(runtime_enforcer:pause_limit_timestamp_seconds:min[5m]), "earlier", "true", "", "")
+            and on (cluster, k8s_namespace_name, covers) runtime_enforcer_pause_limit_timestamp_seconds
+          )
+      - alert: RuntimeEnforcerPausedTooLong
+        expr: runtime_enforcer:pause_limit_timestamp_seconds:min < time()
+        for: 5m
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+          namespace: '{{ or $labels.k8s_namespace_name "RELEASE-NAMESPACE" }}'
+        annotations:
+          summary: The denials have been paused for a long time in {{ with $labels.k8s_namespace_name }}namespace {{ . }}{{ else }}all namespaces{{ end }}
+          description: >-
+            Temporary monitor mode has applied to {{ $labels.covers }} for longer than the chart value rbac.maxPause, so
+            forbidden programs are only reported there. To see who started the pause, and why, run: kubectl runtime-enforcer
+            policy exceptions {{ with $labels.k8s_namespace_name }}-n {{ . }}{{ else }}-A{{ end }}
 
   - name: runtime-enforcer.nodes
     rules:

@@ -43,6 +43,7 @@ import { findTemporaryChanges } from '@runtime-enforcer/api/policy/changes/tempo
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 import { pickRequestedPauses } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import type { Watches } from '../watches.ts';
+import type { PauseHistory } from './pause-history.ts';
 
 /**
  * The longest wait before a policy's exceptions are checked again. It limits the delay after a jump of the clock, and
@@ -83,7 +84,10 @@ interface Holder {
   readonly characters: number;
 }
 
-export function addExceptionExpiry({ client, watches, events, log }: ExpiryOptions): void {
+export function addExceptionExpiry(
+  { client, watches, events, log }: ExpiryOptions,
+  history: PauseHistory,
+): void {
   const clusterPolicies = watches.view({ resource: CLUSTER_WORKLOAD_POLICIES, transform: toHolder });
   const policies = watches.view({ resource: WORKLOAD_POLICIES, transform: toHolder });
 
@@ -106,12 +110,14 @@ export function addExceptionExpiry({ client, watches, events, log }: ExpiryOptio
   function onChange(change: StoreChange<Holder>): void {
     const { key, value } = change;
     if (change.type === 'deleted') {
+      history.update(value.subject, [], value.authors, Date.now());
       recordRemoved(value, []);
       return;
     }
     const previous = change.type === 'updated' ? change.previous : undefined;
     // Most updates of a policy change only its status, and leave the temporary exceptions as they are.
     if (previous?.digest === value.digest && previous.problem === value.problem) return;
+    history.update(value.subject, value.exceptions, value.authors, Date.now());
     recordGranted(value, previous?.exceptions ?? []);
     if (previous !== undefined) recordRemoved(previous, value.exceptions);
     if (value.problem !== undefined) {

@@ -1,8 +1,15 @@
 // Carries out the requests for temporary monitor mode that users with the verb `pause` write into an annotation of a
 // WorkloadPolicy. One write changes the policy's temporary exceptions and removes the request, so a restart of the
-// controller can neither lose a request nor repeat it. The API server has already checked the user and the duration.
+// controller can neither lose a request nor repeat it.
+//
+// The API server checks the duration of a request, but only while the chart's admission policies exist. So this file also
+// shortens every requested pause that exceeds the limit, however that pause got into the policy.
 import { isSameScope } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
-import { recordExceptionAuthors } from '@runtime-enforcer/api/policy/exceptions/exception-list';
+import {
+  formatExceptionAuthors,
+  readExceptionAuthors,
+} from '@runtime-enforcer/api/policy/exceptions/exception-list';
+import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
   fitsIntoAnnotation,
   pickRequestedPauses,
@@ -17,7 +24,11 @@ import {
 } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import { toUserName } from '@runtime-enforcer/api/resources/authors';
-import { parsePauseRequest, type PauseRequest } from '@runtime-enforcer/api/resources/pause-request';
+import {
+  MAX_REQUEST_AGE_MS,
+  parsePauseRequest,
+  type PauseRequest,
+} from '@runtime-enforcer/api/resources/pause-request';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import {
   MAX_TEMPORARY_BYTES,
@@ -37,18 +48,31 @@ const MAX_PAUSE_BYTES = 32 * 1024;
 /** The room that a request must leave free in the annotation, so that an administrator's pause still fits. */
 const RESERVED_BYTES = 8 * 1024;
 
-/** Labels and annotations as a merge patch, in which null removes a key. */
-type Edits = Readonly<Partial<Record<'labels' | 'annotations', Readonly<Record<string, string | null>>>>>;
+/** Temporary monitor mode that was started by a request, with the user who made the request. */
+interface RequestedPause {
+  readonly exception: PolicyException;
+  readonly user: string;
+}
 
-export function addPauseRequests({ client, watches, events, log }: ExpiryOptions): void {
-  const requested = watches.view({
+/** The temporary exceptions of a policy. */
+interface Exceptions {
+  readonly pauses: readonly RequestedPause[];
+  /** The exceptions that administrators have added. This file never changes them. */
+  readonly others: readonly PolicyException[];
+}
+
+interface Refusal {
+  readonly problem: string;
+}
+
+export function addPauseRequests({ client, watches, events, log }: ExpiryOptions, maxPauseMs: number): void {
+  const policies = watches.view({
     resource: WORKLOAD_POLICIES,
-    transform: (object) =>
-      object.metadata.annotations?.[PAUSE_REQUEST_ANNOTATION] === undefined ? undefined : object,
+    transform: (object) => (requestOf(object) !== undefined || mayHavePauses(object) ? object : undefined),
   });
 
-  /** Removes the request, and makes the edits. Returns false if the policy has changed, which the watch then reports. */
-  async function answer({ metadata }: KubeObject, edits: Edits, signal: AbortSignal): Promise<boolean> {
+  /** Makes the edits, and removes the request. Returns false if the policy has changed meanwhile, which the watch then reports. */
+  async function write({ metadata }: KubeObject, edits: Edits, signal: AbortSignal): Promise<boolean> {
     const { namespace, name, resourceVersion } = metadata;
     const annotations = { ...edits.annotations, [PAUSE_REQUEST_ANNOTATION]: null };
     const stored = await client
@@ -64,15 +88,53 @@ export function addPauseRequests({ client, watches, events, log }: ExpiryOptions
     return stored !== undefined;
   }
 
+  function warn({ metadata }: KubeObject, reason: string, message: string): void {
+    const { namespace = '', name, uid = '' } = metadata;
+    const subject = { apiVersion: API_VERSION, kind: WORKLOAD_POLICY_KIND, namespace, name, uid };
+    events.record({ subject, type: 'Warning', reason, message: escapeUnprintable(message) });
+  }
+
+  function isTooLong({ exception }: RequestedPause): boolean {
+    // The plugin computes the end with another clock. Without this margin, a pause of exactly the longest permitted time
+    // would be shortened by a second, and raise a warning.
+    return !hasEnded(exception, Date.now() + maxPauseMs + MAX_REQUEST_AGE_MS);
+  }
+
+  /** Stores the exceptions with each requested pause shortened to the limit, and removes the request. */
+  async function store(policy: KubeObject, wanted: Exceptions, signal: AbortSignal): Promise<boolean> {
+    // Without milliseconds, the new end is no longer than any other, so the exceptions still fit into their annotation.
+    const until = new Date(Date.now() + maxPauseMs).toISOString().replace(/\.\d+/, '');
+    const tooLong = wanted.pauses.filter(isTooLong);
+    const pauses = wanted.pauses.map((each) =>
+      tooLong.includes(each) ? { ...each, exception: { ...each.exception, until } } : each,
+    );
+    if (!(await write(policy, toEdits({ ...wanted, pauses }), signal))) return false;
+    const { namespace = '', name } = policy.metadata;
+    for (const { exception, user } of tooLong) {
+      log.warn({ namespace, name, exception, user, until }, 'pause shortened');
+      const scope = describeScope({ ...exception, namespace });
+      warn(
+        policy,
+        'PauseShortened',
+        `The pause for ${scope} now ends at ${until} instead of ${exception.until}, because it was longer than the chart value rbac.maxPause allows. The policy names ${user} as its author.`,
+      );
+    }
+    return true;
+  }
+
   /** Carries out the request of a policy. If the request must be refused, returns the reason. */
-  async function carryOut(policy: KubeObject, signal: AbortSignal): Promise<string | undefined> {
-    const { namespace, name, annotations } = policy.metadata;
-    const request = parsePauseRequest(annotations?.[PAUSE_REQUEST_ANNOTATION] ?? '', Date.now());
+  async function carryOut(
+    policy: KubeObject,
+    text: string,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const { namespace, name } = policy.metadata;
+    const request = parsePauseRequest(text, Date.now());
     if ('problem' in request) return request.problem;
-    const edits = toEdits(policy, request, new Date());
-    if ('problem' in edits) return edits.problem;
+    const wanted = applyRequest(policy, request, new Date());
+    if ('problem' in wanted) return wanted.problem;
     try {
-      if (await answer(policy, edits, signal))
+      if (await store(policy, wanted, signal))
         log.info({ namespace, name, request }, 'pause request applied');
     } catch (error) {
       // An admission policy may forbid temporary monitor mode. A retry would not help, and would hold up other requests.
@@ -82,62 +144,94 @@ export function addPauseRequests({ client, watches, events, log }: ExpiryOptions
     return undefined;
   }
 
+  async function answer(policy: KubeObject, text: string, signal: AbortSignal): Promise<void> {
+    const problem = await carryOut(policy, text, signal);
+    if (problem === undefined || !(await write(policy, {}, signal))) return;
+    const { namespace, name } = policy.metadata;
+    log.warn({ namespace, name, problem }, 'pause request refused');
+    warn(policy, 'PauseRefused', `A request for temporary monitor mode was refused: ${problem}`);
+  }
+
+  async function shorten(policy: KubeObject, signal: AbortSignal): Promise<void> {
+    const stored = readExceptions(policy);
+    // Invalid temporary exceptions have no effect, so there is nothing to shorten.
+    if ('problem' in stored) return;
+    if (stored.pauses.some(isTooLong)) await store(policy, stored, signal);
+  }
+
   const queue = createWorkQueue({
     maxFailures: Infinity,
     async process(key, signal) {
-      const policy = requested.get(key);
+      const policy = policies.get(key);
       if (policy === undefined) return undefined;
-      const problem = await carryOut(policy, signal);
-      if (problem === undefined || !(await answer(policy, {}, signal))) return undefined;
-      const { namespace = '', name, uid = '' } = policy.metadata;
-      log.warn({ namespace, name, problem }, 'pause request refused');
-      events.record({
-        subject: { apiVersion: API_VERSION, kind: WORKLOAD_POLICY_KIND, namespace, name, uid },
-        type: 'Warning',
-        reason: 'PauseRefused',
-        message: escapeUnprintable(`A request for temporary monitor mode was refused: ${problem}`),
-      });
+      const text = requestOf(policy);
+      await (text === undefined ? shorten(policy, signal) : answer(policy, text, signal));
       return undefined;
     },
     onFailure: (policy, err, retryMs) =>
-      log.warn({ err, policy, retryMs }, 'answering a pause request failed; will retry'),
+      log.warn({ err, policy, retryMs }, 'updating the requested pauses failed; will retry'),
   });
-  requested.onChange(({ key }) => queue.add(key));
+  policies.onChange(({ key }) => queue.add(key));
   watches.run(queue);
 }
 
-/** Returns the edits that replace or end the requested pause of the request's workload or namespace, whoever made it. */
-function toEdits(
-  { metadata, spec }: KubeObject,
-  { user, time: _time, ...wanted }: PauseRequest,
-  now: Date,
-): Edits | { readonly problem: string } {
-  const binding = isJsonObject(spec) ? spec['binding'] : undefined;
-  if (isJsonObject(binding) && binding['trial'] === true) return { problem: 'a trial denies nothing' };
+function requestOf({ metadata }: KubeObject): string | undefined {
+  return metadata.annotations?.[PAUSE_REQUEST_ANNOTATION];
+}
+
+function mayHavePauses({ metadata: { annotations = {} } }: KubeObject): boolean {
+  return PAUSED_BY_ANNOTATION in annotations && TEMPORARY_EXCEPTIONS_KEY in annotations;
+}
+
+function readExceptions({ metadata }: KubeObject): Exceptions | Refusal {
   const { exceptions, problem } = readStoredExceptions(metadata);
   if (problem !== undefined) return { problem: omitQuoted(problem) };
-  const annotation = metadata.annotations?.[PAUSED_BY_ANNOTATION];
-  const before = pickRequestedPauses(exceptions, annotation);
-  const pauses = before.filter((each) => !isSameScope(each, wanted));
+  const pausedBy = metadata.annotations?.[PAUSED_BY_ANNOTATION];
+  const users = readExceptionAuthors(pausedBy);
+  const requested = pickRequestedPauses(exceptions, pausedBy);
+  return {
+    pauses: requested.map((exception) => ({ exception, user: users.get(exceptionKey(exception)) ?? '' })),
+    others: exceptions.filter((each) => !requested.includes(each)),
+  };
+}
+
+/** Replaces or ends the requested pause of the request's workload or namespace, whoever made that pause. */
+function applyRequest(
+  policy: KubeObject,
+  { user, time: _time, ...wanted }: PauseRequest,
+  now: Date,
+): Exceptions | Refusal {
+  const { spec } = policy;
+  const binding = isJsonObject(spec) ? spec['binding'] : undefined;
+  if (isJsonObject(binding) && binding['trial'] === true) return { problem: 'a trial denies nothing' };
+  const stored = readExceptions(policy);
+  if ('problem' in stored) return stored;
+  const { others } = stored;
+  const pauses = stored.pauses.filter(({ exception }) => !isSameScope(exception, wanted));
+  if (wanted.until === undefined) return { pauses, others };
   // The start has milliseconds, which the plugin never writes. So a user cannot ask for a pause that is equal to an
   // administrator's exception, and then end both.
   const added: PolicyException = { ...wanted, mode: 'monitor', since: now.toISOString(), temporary: true };
-  if (wanted.until !== undefined) pauses.push(added);
-  const after = [...exceptions.filter((each) => !before.includes(each)), ...pauses];
+  pauses.push({ exception: added, user: toUserName(user) });
+  const requested = pauses.map(({ exception }) => exception);
   const hasRoom =
-    fitsIntoAnnotation(pauses, MAX_PAUSE_BYTES) &&
-    fitsIntoAnnotation(after, MAX_TEMPORARY_BYTES - RESERVED_BYTES);
-  if (wanted.until !== undefined && !hasRoom)
-    return {
-      problem: 'the policy has no room for it. End some pauses, or pause the whole namespace instead',
-    };
-  const stored = toStoredExceptions(after);
-  const pausedBy = recordExceptionAuthors({ exceptions: before, annotation }, pauses, toUserName(user));
+    fitsIntoAnnotation(requested, MAX_PAUSE_BYTES) &&
+    fitsIntoAnnotation([...others, ...requested], MAX_TEMPORARY_BYTES - RESERVED_BYTES);
+  if (hasRoom) return { pauses, others };
+  return { problem: 'the policy has no room for it. End some pauses, or pause the whole namespace instead' };
+}
+
+/** Labels and annotations as a merge patch, in which null removes a key. */
+type Edits = Readonly<Partial<Record<'labels' | 'annotations', Readonly<Record<string, string | null>>>>>;
+
+function toEdits({ pauses, others }: Exceptions): Edits {
+  const stored = toStoredExceptions([...others, ...pauses.map(({ exception }) => exception)]);
+  const authors = new Map(pauses.map(({ exception, user }) => [exceptionKey(exception), user]));
   return {
     labels: { [TEMPORARY_EXCEPTIONS_KEY]: stored?.digest ?? null },
     annotations: {
       [TEMPORARY_EXCEPTIONS_KEY]: stored?.text ?? null,
-      [PAUSED_BY_ANNOTATION]: pausedBy ?? null,
+      [PAUSED_BY_ANNOTATION]: formatExceptionAuthors(authors) ?? null,
     },
   };
 }

@@ -24,6 +24,11 @@ export interface ReflectorTimings {
   /** The reflector asks the server to end each watch after a random time between this value and twice this value. */
   readonly watchSeconds: number;
   /**
+   * If set, a watch that streams the initial list may last this long, and is closed once the list is complete. Set it if
+   * `watchSeconds` is too short for a large list.
+   */
+  readonly listSeconds?: number;
+  /**
    * A watch that delivers no event for this long counts as lost, and the reflector lists the objects again. A healthy
    * server sends a bookmark about every minute.
    */
@@ -195,11 +200,12 @@ export function createReflector<Change, Prepared>(options: ReflectorOptions<Chan
    */
   async function follow(streamed?: StreamedList<Prepared>): Promise<void> {
     counters.watches++;
+    const listSeconds = streamed && timings.listSeconds;
     const query = {
       ...selectors,
       ...(readRow && ROWS_ONLY),
       allowWatchBookmarks: true,
-      timeoutSeconds: Math.ceil(timings.watchSeconds * (1 + Math.random())),
+      timeoutSeconds: listSeconds ?? Math.ceil(timings.watchSeconds * (1 + Math.random())),
       ...(streamed === undefined
         ? { resourceVersion }
         : { sendInitialEvents: true, resourceVersionMatch: 'NotOlderThan' }),
@@ -235,6 +241,7 @@ export function createReflector<Change, Prepared>(options: ReflectorOptions<Chan
           // The caller holds this map until the watch ends, so empty the map to free its memory now.
           collecting.clear();
           collecting = undefined;
+          if (listSeconds !== undefined) return;
         }
       } else if (collecting !== undefined) {
         if (isInitial) streamed?.silence.refresh();
@@ -256,7 +263,8 @@ export function createReflector<Change, Prepared>(options: ReflectorOptions<Chan
   async function cycle(): Promise<void> {
     if (timings.resyncMs > 0 && performance.now() - listedAtMs >= timings.resyncMs) requireList();
     if (resourceVersion === undefined && typeof view === 'object') await listTable(view);
-    if (resourceVersion === undefined && listsAsWatch && (await streamAndFollow())) return;
+    const isStreamed = resourceVersion === undefined && listsAsWatch && (await streamAndFollow());
+    if (isStreamed && (timings.listSeconds === undefined || stopping.signal.aborted)) return;
     if (resourceVersion === undefined) await list();
     await follow();
   }

@@ -16,6 +16,8 @@ export interface AlertCase {
 }
 
 const POLICY = 'k8s_namespace_name="shop", policy_name="deploy-web"';
+const PAUSE_LIMIT =
+  'runtime_enforcer_pause_limit_timestamp_seconds{k8s_namespace_name="shop", covers="every container in namespace shop"}';
 export const AGENT = 'node="n1", pod="agent-1"';
 export const DAEMON_SET = 'namespace="RELEASE-NAMESPACE", daemonset="AGENT-DAEMONSET"';
 export const AGENT_POD =
@@ -196,6 +198,25 @@ export const ALERT_CASES: readonly AlertCase[] = [
       { [exceptionEnd(true)]: `${2 * DAY_SECONDS}+0x20` },
       { [exceptionEnd(false)]: `${HOUR_SECONDS}` },
     ],
+  },
+  {
+    alert: 'RuntimeEnforcerPausedTooLong',
+    atMinute: 20,
+    fires: { [PAUSE_LIMIT]: '600' },
+    quiet: [
+      { [PAUSE_LIMIT]: `${HOUR_SECONDS}` },
+      // One pause of the longest permitted time, which Prometheus sees end a little late.
+      { [PAUSE_LIMIT]: '600x11 stale' },
+      // A new pause after a break.
+      { [PAUSE_LIMIT]: `300x3 stale _x7 ${HOUR_SECONDS}` },
+    ],
+  },
+  {
+    alert: 'RuntimeEnforcerPausedTooLong',
+    atMinute: 20,
+    // A new leader knows only the latest renewal.
+    fires: { [PAUSE_LIMIT]: `600x4 stale _ ${HOUR_SECONDS}` },
+    quiet: [],
   },
   {
     alert: 'RuntimeEnforcerAgentDown',

@@ -1,18 +1,14 @@
-import { once } from 'node:events';
-import { createServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
-import { text } from 'node:stream/consumers';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { parseReview, reviewAnswer } from '@runtime-enforcer/controller/admission/admission-review';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, PODS } from '@runtime-enforcer/kube/resource-path';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { chartObjects, createAll } from '../../harness/controller/chart-objects.ts';
+import { startMutatingWebhook } from '../../harness/controller/mutating-webhook.ts';
 import { DATABASE } from '../../harness/controller/custom-workloads.ts';
 
 const NAMESPACE = 'shop';
@@ -81,38 +77,16 @@ async function policy(name: string, binding: object = {}): Promise<void> {
 
 /** Installs a webhook that makes `owner` the only owner of each new pod or Job with the label `adopt`, until the test ends. */
 async function startOwnerWebhook(owner: object): Promise<void> {
-  const { authority, server: pair } = plane.credentials;
   const patch = [
     { op: 'add', path: '/metadata/ownerReferences', value: [{ ...owner, uid: 'u', controller: true }] },
   ] as const;
-  const server = createServer({ cert: pair.certificate, key: pair.key }, (request, response) => {
-    response.setHeader('content-type', 'application/json').setHeader('connection', 'close');
-    text(request).then(
-      (review) =>
-        response.end(JSON.stringify(reviewAnswer(parseReview(review).uid, { allowed: true, patch }))),
-      () => response.destroy(),
-    );
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void server.close());
-  const webhook = {
-    name: 'owner.db.example',
-    admissionReviewVersions: ['v1'],
-    sideEffects: 'None',
+  const fields = {
     objectSelector: { matchLabels: { adopt: 'true' } },
     rules: [
       { apiGroups: ['', 'batch'], apiVersions: ['v1'], operations: ['CREATE'], resources: ['pods', 'jobs'] },
     ],
-    clientConfig: {
-      url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
-      caBundle: Buffer.from(authority.certificate).toString('base64'),
-    },
   };
-  const path = '/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations';
-  await post(path, { metadata: { name: 'owner' }, webhooks: [webhook] });
-  onTestFinished(async () => {
-    await client.request({ method: 'DELETE', path: `${path}/owner` });
-  });
+  await startMutatingWebhook(plane, 'owner', fields, () => patch);
 }
 
 /** Returns an object as admission has changed it, once the webhook has given it this owner. Nothing is stored. */

@@ -32,6 +32,8 @@ const LIMIT_MS = 3_600_000;
 const ACTIVE_LIMIT_MS = 300_000;
 /** The interval of the API server's bookmarks. */
 const BOOKMARK_MS = 60_000;
+/** The API server also sends a bookmark before it ends a watch, so a watch with a short time limit gets more of them. */
+const SHORT_WATCH_SECONDS = 10;
 const SHOWN_LINES = 12;
 
 export interface ClusterOptions {
@@ -110,6 +112,10 @@ export class MemoryCluster {
         finish: (work) => this.finish(work),
       };
       setInterval(() => this.api.sendBookmarks(), BOOKMARK_MS);
+      setInterval(
+        () => this.api.sendBookmarks(({ query }) => Number(query?.['timeoutSeconds']) <= SHORT_WATCH_SECONDS),
+        SHORT_WATCH_SECONDS * 1_000,
+      );
       for (const name of ['default', 'kube-system', PRODUCT, NAMESPACE]) this.createNamespace(name);
       const selector = { matchExpressions: [{ key: 'kubernetes.io/metadata.name', operator: 'Exists' }] };
       const flags = [

@@ -7,7 +7,11 @@ import {
   observeClusterPolicies,
   observeStartupTaints,
 } from '@runtime-enforcer/controller/metrics';
-import { observeExceptions } from '@runtime-enforcer/controller/status/metrics/exception-metrics';
+import { PauseHistory } from '@runtime-enforcer/controller/exceptions/pause-history';
+import {
+  observeExceptions,
+  observePauses,
+} from '@runtime-enforcer/controller/status/metrics/exception-metrics';
 import { toKnownPolicy } from '@runtime-enforcer/controller/status/known-policy';
 import { createStatusMetrics } from '@runtime-enforcer/controller/status/metrics/status-metrics';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
@@ -109,6 +113,9 @@ export async function controllerMetricsText(): Promise<string> {
     status: { violations },
   };
   observeExceptions(metrics.registry, { policies: () => [policy], clusterPolicies: () => [] });
+  const pauses = new PauseHistory(3_600_000);
+  pauses.update(policy.metadata, exceptions, new Map(), Date.now());
+  observePauses(metrics.registry, () => pauses, 3_600_000);
   const status = createStatusMetrics(metrics.registry, () => ({
     agents: { reporting: 3, silent: 1 },
     silentNodes: () => ['node-2'],

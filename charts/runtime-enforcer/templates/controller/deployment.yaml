@@ -26,6 +26,7 @@
   (printf "--webhook-bind-address=:%d" $webhookPort)
   (printf "--webhook-shutdown-delay=%ds" $shutdownDelay)
   (printf "--admission-unknown-policy=%s" .Values.admission.unknownPolicy)
+  (printf "--max-pause=%s" (include "runtime-enforcer.maxPause" .))
   (printf "--wp-status-reconciler-update-interval=%s" $controller.wpStatusUpdateInterval)
   (printf "--wp-status-reconciler-agent-grpc-port=%d" (int .Values.agent.grpcExporterPort))
   (printf "--wp-status-reconciler-agent-label-selector=%s" (include "runtime-enforcer.agentSelectorText" .))

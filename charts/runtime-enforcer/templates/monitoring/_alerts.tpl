@@ -54,7 +54,7 @@
 {{- range (include "runtime-enforcer.ruleGroups" . | fromYaml).groups }}
 {{- range .rules }}
 {{- if or .record (contains "absent(" .expr) (has .alert (list "RuntimeEnforcerAgentDown" "RuntimeEnforcerNodeWithoutAgent")) }}
-{{- else if regexMatch `runtime_enforcer[_:](controller_|violation_|active_violations|exception_|cluster_policy_|workloads)` .expr }}
+{{- else if regexMatch `runtime_enforcer[_:](controller_|violation_|active_violations|exception_|pause_|cluster_policy_|workloads)` .expr }}
 {{- $ofController = append $ofController .alert }}
 {{- else if contains "runtime_enforcer_certificate_" .expr }}
 {{- if not $monitoring.podMonitor.enabled }}{{ $ofController = append $ofController .alert }}{{ end }}

@@ -15,6 +15,7 @@ import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exc
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { withOnlyRequestedPauses } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import { Gauge, type Registry } from '@prometheus-io/client';
+import type { PauseHistory } from '../../exceptions/pause-history.ts';
 
 const MS_PER_SECOND = 1_000;
 /**
@@ -84,6 +85,27 @@ export function observeExceptions(registry: Registry, sources: ExceptionSources)
           };
           this.set(labels, endSeconds(exception));
         }
+      }
+    },
+  });
+}
+
+/** @param history returns undefined unless this process is the leader */
+export function observePauses(
+  registry: Registry,
+  history: () => PauseHistory | undefined,
+  maxPauseMs: number,
+): void {
+  new Gauge({
+    name: 'runtime_enforcer_pause_limit_timestamp_seconds',
+    help: 'For each workload or namespace in temporary monitor mode, the time at which its consecutive pauses reach the chart value rbac.maxPause, in seconds since 1970. The namespace is empty if the whole cluster is paused.',
+    labelNames: ['k8s_namespace_name', 'covers'],
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const { scope, sinceMs } of history()?.listPausedScopes(Date.now()) ?? []) {
+        const labels = { k8s_namespace_name: scope.namespace ?? '', covers: describeScope(scope) };
+        this.set(labels, (sinceMs + maxPauseMs) / MS_PER_SECOND);
       }
     },
   });

@@ -1,5 +1,4 @@
 import { EXCLUSION_REASONS, type ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
-import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
@@ -12,6 +11,7 @@ import { Counter, Gauge, Histogram, type Registry } from '@prometheus-io/client'
 import type { Rejection } from '../agents/pending-entries.ts';
 import type { WorkloadProtection } from './protection-history.ts';
 import { type CronJobExists, observeProtection } from './protection-metrics.ts';
+import type { PauseSources } from './temporary-monitors.ts';
 import { observeViolations, type ReadPolicies } from './violation-metrics.ts';
 
 /** The numbers of workloads in one namespace, by their state and by whether their application can start a shell. */
@@ -62,7 +62,7 @@ export interface StatusMetrics {
 export function createStatusMetrics(
   registry: Registry,
   gauges: () => StatusGauges | undefined,
-  clusterPolicies?: () => readonly ClusterWorkloadPolicy[],
+  pauses?: PauseSources,
 ): StatusMetrics {
   const registers = [registry];
   new Gauge({
@@ -95,7 +95,7 @@ export function createStatusMetrics(
       for (const [name, reason] of gauges()?.excludedNodes() ?? []) this.set({ node_name: name, reason }, 1);
     },
   });
-  observeViolations(registry, () => gauges()?.knownPolicies(), clusterPolicies);
+  observeViolations(registry, () => gauges()?.knownPolicies(), pauses);
   observeProtection(
     registry,
     () => gauges()?.workloads(),

@@ -1,22 +1,20 @@
-// Finds out whether the program of an alert ran during temporary monitor mode, and who switched that mode on. An alert
-// lasts for an hour, but the exception is removed from its policy when it ends, so the answer is remembered for each
-// alert. A new leader knows only the exceptions that still exist.
+// Finds out whether the program of an alert ran during temporary monitor mode, and who switched that mode on.
 
-import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { Authorships } from '@runtime-enforcer/api/policy/exceptions/authorship';
-import { findTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/temporary-monitor';
+import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { exceptionsFor, subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { lastingExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationAlert } from '@runtime-enforcer/api/status/violations/violation-alerts';
-import { requestedPausesOf } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
-import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { lastMsOf } from '@runtime-enforcer/api/status/violations/violation-rows';
+import type { Pause, PauseHistory } from '../../exceptions/pause-history.ts';
 
-/**
- * The longest time that is assumed to pass between two scrapes by Prometheus. If a user ends a temporary exception for
- * monitor mode early, the controller does not know exactly when. It assumes that the exception lasted this long after
- * the last scrape at which it existed.
- */
-const SCRAPE_MS = 120_000;
+/** An exec can seem to precede its pause by this much, because its time comes from the clock of a node. */
+const EARLY_MS = 5_000;
+/** A node can still let a program run for this long after a user has ended a pause early, because its watch lags. */
+const LATE_MS = 120_000;
 
 export interface TemporaryMonitor {
   /** The user who switched on temporary monitor mode, or an empty string if the webhook has not recorded the user. */
@@ -25,58 +23,67 @@ export interface TemporaryMonitor {
   readonly until: string;
 }
 
-interface KnownMonitor {
-  readonly opening: TemporaryMonitor;
-  /** The latest time, in milliseconds since 1970, at which an exec can have run under this temporary monitor mode. */
-  readonly coversUntilMs: number;
+/** What the leader knows about pauses. Both functions return nothing unless this process is the leader. */
+export interface PauseSources {
+  readonly history: () => PauseHistory | undefined;
+  readonly clusterPolicies: () => readonly ClusterWorkloadPolicy[];
 }
 
 export class TemporaryMonitors {
-  readonly #readClusterPolicies: () => readonly ClusterWorkloadPolicy[];
-  readonly #grants = new WeakMap<object, Authorships>();
-  /**
-   * For each alert of the previous scrape, the temporary exception for monitor mode under which its program ran. The
-   * key is the namespace and the alert's key.
-   */
-  #previous = new Map<string, KnownMonitor>();
-  #current = new Map<string, KnownMonitor>();
+  readonly #sources: PauseSources;
+  readonly #authorships = new WeakMap<object, Authorships>();
 
-  constructor(readClusterPolicies: () => readonly ClusterWorkloadPolicy[]) {
-    this.#readClusterPolicies = readClusterPolicies;
+  constructor(sources: PauseSources) {
+    this.#sources = sources;
   }
 
-  /**
-   * Call this at the start of each Prometheus scrape. It forgets what was remembered for alerts that have ended, which
-   * are those that were not passed to `find` during the previous scrape.
-   */
-  beginScrape(): void {
-    this.#previous = this.#current;
-    this.#current = new Map();
+  /** Returns the temporary monitor mode that let the program of an alert run the last time, if there was one. */
+  find(policy: WorkloadPolicy, { record, image, lastMs }: ViolationAlert): TemporaryMonitor | undefined {
+    if (record.action !== 'monitor') return undefined;
+    // An alert about an image covers several Jobs, and names the Job of `record`. Another Job can have another pause.
+    const execMs = image === undefined ? lastMs : lastMsOf(record);
+    const pauses = this.#pausesOf(policy).filter(
+      ({ startMs, endMs }) => startMs - EARLY_MS <= execMs && execMs < endMs + LATE_MS,
+    );
+    if (pauses.length === 0) return undefined;
+    const exceptions = pauses.map(({ exception }) => exception);
+    const applying = new Set(exceptionsFor({ ...policy.spec, exceptions }, subjectOf(record, execMs)));
+    const distanceOf = ({ startMs, endMs }: Pause) => Math.max(0, startMs - execMs, execMs - endMs);
+    // Of several pauses that were in force, the oldest is named, because the later ones changed nothing for this exec.
+    const [pause] = pauses
+      .filter(({ exception }) => applying.has(exception))
+      .toSorted((one, other) => distanceOf(one) - distanceOf(other) || one.startMs - other.startMs);
+    return pause && { author: pause.user ?? '', until: pause.exception.until ?? '' };
   }
 
-  find(policy: WorkloadPolicy, alert: ViolationAlert, nowMs: number): TemporaryMonitor | undefined {
+  #pausesOf(policy: WorkloadPolicy): Pause[] {
+    const history = this.#sources.history();
+    const manager = managerOf(policy);
+    const own = history?.pausesOf(policy.metadata) ?? [];
+    const ofCluster =
+      manager === undefined || isTrial(policy) ? [] : (history?.pausesOf({ name: manager }) ?? []);
     const { namespace } = policy.metadata;
-    const key = `${namespace}/${alert.key}`;
-    const exception = findTemporaryMonitor(policy.spec, alert.record, alert.lastMs);
-    let known = this.#previous.get(key);
-    if (exception?.until !== undefined) {
-      const { until } = exception;
-      const { user: author = '' } = this.#grantsOf(policy, exception).of(exception, namespace);
-      known = { opening: { author, until }, coversUntilMs: Math.min(Date.parse(until), nowMs + SCRAPE_MS) };
-    } else if (known === undefined || alert.lastMs > known.coversUntilMs) {
-      return undefined;
-    }
-    this.#current.set(key, known);
-    return known.opening;
+    const copied = ofCluster.filter(({ exception }) => (exception.namespace ?? namespace) === namespace);
+    return [...own, ...copied, ...this.#pausesInSpec(policy)];
   }
 
-  #grantsOf(policy: WorkloadPolicy, exception: PolicyException): Authorships {
+  /** Returns the pauses that are written in `spec.exceptions`. They stay there after their end, and need no history. */
+  #pausesInSpec(policy: WorkloadPolicy): Pause[] {
+    const exceptions = lastingExceptions(policy.spec.exceptions).filter(isTemporaryMonitor);
+    if (exceptions.length === 0) return [];
     const manager = managerOf(policy);
     const holder =
-      manager === undefined || requestedPausesOf(policy).includes(exception)
+      manager === undefined
         ? policy
-        : this.#readClusterPolicies().find(({ metadata }) => metadata.name === manager);
-    if (holder === undefined) return new Authorships(undefined);
-    return this.#grants.getOrInsertComputed(holder, () => new Authorships(holder));
+        : this.#sources.clusterPolicies().find(({ metadata }) => metadata.name === manager);
+    const authorships = this.#authorships.getOrInsertComputed(
+      holder ?? policy,
+      () => new Authorships(holder),
+    );
+    return exceptions.map((exception) => {
+      const { user, since } = authorships.of(exception, policy.metadata.namespace);
+      const startMs = since === undefined ? 0 : Date.parse(since);
+      return { exception, user, startMs, endMs: Date.parse(exception.until ?? '') };
+    });
   }
 }

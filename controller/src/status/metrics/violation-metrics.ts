@@ -5,7 +5,6 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
-import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ViolationAction } from '@runtime-enforcer/api/resources/violation';
 import type { DisplacedViolations } from '@runtime-enforcer/api/resources/workload-policy-status';
 import {
@@ -17,7 +16,7 @@ import {
   type PolicyViolations,
 } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { Gauge, type Registry } from '@prometheus-io/client';
-import { TemporaryMonitors } from './temporary-monitors.ts';
+import { type PauseSources, TemporaryMonitors } from './temporary-monitors.ts';
 import { type KnownPolicy, statusOf } from '../known-policy.ts';
 import {
   type NamespacedAlert,
@@ -34,10 +33,10 @@ export type ReadPolicies = () => readonly KnownPolicy[] | undefined;
 export function observeViolations(
   registry: Registry,
   readPolicies: ReadPolicies,
-  readClusterPolicies: () => readonly ClusterWorkloadPolicy[] = () => [],
+  pauses: PauseSources = { history: () => undefined, clusterPolicies: () => [] },
 ): void {
   const registers = [registry];
-  const reader = new ViolationReader(readPolicies, new TemporaryMonitors(readClusterPolicies));
+  const reader = new ViolationReader(readPolicies, new TemporaryMonitors(pauses));
   new Gauge({
     name: 'runtime_enforcer_violation_last_timestamp_seconds',
     help: 'The time at which a program last violated a policy in a container of a workload, in seconds since 1970. If the violation reached the controller more than five minutes late, it is the time of its arrival. The series ends an hour later, or when the violation is acknowledged or allowed.',
@@ -113,7 +112,6 @@ class ViolationReader {
     const nowMs = Date.now();
     const alerts: NamespacedAlert[] = [];
     const omitted: Omission[] = [];
-    this.#openings.beginScrape();
     const candidates = policies.filter((policy) => !this.#quiet.has(policy));
     for (const [namespace = '', known] of Map.groupBy(
       candidates,
@@ -141,7 +139,7 @@ class ViolationReader {
         const own = finder.alertsOf(violations).map((alert) => ({
           namespace,
           alert,
-          opening: policy && this.#openings.find(policy, alert, nowMs),
+          opening: policy && this.#openings.find(policy, alert),
         }));
         const { kept, displaced } = this.#series.preselect(own, nowMs);
         alerts.push(...kept);

@@ -3,7 +3,7 @@
 import { isSameScope } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { requestedPausesOf } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
-import { PAUSE_REQUEST_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
+import { PAUSE_REQUEST_ANNOTATION, PAUSE_REQUEST_MANAGER } from '@runtime-enforcer/api/resources/api-names';
 import {
   formatPauseRequest,
   MAX_REQUEST_AGE_MS,
@@ -50,17 +50,20 @@ export async function requestPause(policy: ObjectHandle, wanted: Wanted): Promis
       await client.request({
         method: 'PATCH',
         path: objectPath({ resource: POLICIES, namespace, name }),
+        query: { fieldManager: PAUSE_REQUEST_MANAGER },
         patchType: 'application/merge-patch+json',
         body: { metadata: { resourceVersion, annotations: { [PAUSE_REQUEST_ANNOTATION]: text } } },
       });
     } catch (error) {
       if (isConflict(error)) return undefined;
-      if (error instanceof ApiError && isControllerUnreachable(error)) throw noController(policy);
+      if (error instanceof ApiError && isControllerUnreachable(error))
+        throw notChanged(policy, 'no controller of Runtime Enforcer answers');
       throw error;
     }
     return { text, before };
   });
-  if (sent === undefined) throw noController(policy);
+  if (sent === undefined)
+    throw notChanged(policy, 'the controller has not carried out an earlier request for a pause');
 
   const keysIn = (object: KubeObject): string[] =>
     requestedPausesOf(policyOrOutlineOf(object))
@@ -70,7 +73,8 @@ export async function requestPause(policy: ObjectHandle, wanted: Wanted): Promis
     async isCarriedOut({ waitedMs }) {
       const object = await policy.get();
       if (requestOf(object) === sent.text) {
-        if (waitedMs > ANSWER_MS) throw noController(policy);
+        if (waitedMs > ANSWER_MS)
+          throw notChanged(policy, 'the controller has not carried out your request in time');
         return false;
       }
       // Another user may have paused the same workload since, so the end time is not compared.
@@ -92,9 +96,9 @@ function requestOf({ metadata }: KubeObject): string | undefined {
   return metadata.annotations?.[PAUSE_REQUEST_ANNOTATION];
 }
 
-function noController({ title }: ObjectHandle): PluginError {
+function notChanged({ title }: ObjectHandle, cause: string): PluginError {
   return new PluginError(
-    `${title} was not changed, because no controller of Runtime Enforcer answers`,
+    `${title} was not changed, because ${cause}`,
     'with your role, only the controller can make this change. Ask an administrator to run the same command, which works for them without the controller',
   );
 }

@@ -57,9 +57,15 @@ export function recordExceptionAuthors(
 ): string | undefined {
   const grants = readExceptionAuthors(before.annotation);
   const previous = new Set(before.exceptions.map(exceptionKey));
-  const byUser = Map.groupBy(new Set(after.map(exceptionKey)), (key) =>
-    previous.has(key) ? grants.get(key) : user,
+  const keys = after.map(exceptionKey);
+  return formatExceptionAuthors(
+    new Map(keys.map((key) => [key, previous.has(key) ? grants.get(key) : user])),
   );
+}
+
+/** Returns the annotation that records the user for each {@link exceptionKey}, or undefined if no user is known. */
+export function formatExceptionAuthors(users: ReadonlyMap<string, string | undefined>): string | undefined {
+  const byUser = Map.groupBy(users.keys(), (key) => users.get(key));
   byUser.delete(undefined);
   return byUser.size === 0 ? undefined : JSON.stringify(Object.fromEntries(byUser));
 }

@@ -1,8 +1,6 @@
-import type { PolicyException } from '../../resources/policy-exception.ts';
-import type { ViolationRecord } from '../../resources/violation.ts';
-import type { WorkloadPolicy, WorkloadPolicySpec } from '../../resources/workload-policy.ts';
+import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import { earlier, later } from '../../schema/timestamp.ts';
-import { resolveRules, rulesForRecord, type RuleSubject } from '../effective-rules.ts';
+import { resolveRules, type RuleSubject } from '../effective-rules.ts';
 import { isTemporaryMonitor } from './exception-edits.ts';
 
 /**
@@ -29,21 +27,4 @@ export function findMonitorEnd(
     }
   }
   return ends.length === 0 ? undefined : ends.reduce(earlier);
-}
-
-/**
- * Returns the exception for temporary monitor mode that was in force when a violation was reported and not denied. If
- * there were several, it returns the one that ends last.
- * @param execMs the time of the exec, in milliseconds since 1970
- */
-export function findTemporaryMonitor(
-  spec: WorkloadPolicySpec,
-  record: ViolationRecord,
-  execMs: number,
-): PolicyException | undefined {
-  if (record.action !== 'monitor' || !spec.exceptions?.some(isTemporaryMonitor)) return undefined;
-  return rulesForRecord(spec, record, execMs)
-    .exceptions.filter(isTemporaryMonitor)
-    .toSorted(({ until: one = '' }, { until: other = '' }) => Date.parse(one) - Date.parse(other))
-    .at(-1);
 }
