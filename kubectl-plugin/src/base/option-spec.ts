@@ -33,6 +33,17 @@ export const DRY_RUN: OptionSpec = {
   completes: ['none', 'client', 'server'],
 };
 export const YES: OptionSpec = { flags: '-y, --yes', help: 'skip the confirmation prompt' };
+/** The options of every command that the review of changes can refuse. */
+export const ENFORCE: readonly OptionSpec[] = [
+  repeatable(
+    '--enforce-entrypoints <namespaces>',
+    'in these namespaces, enforce the rules even if they deny an entrypoint',
+  ),
+  repeatable(
+    '--enforce-privileged <namespaces>',
+    'in these namespaces, enforce the rules even if they may break a privileged DaemonSet',
+  ),
+];
 export const ALL_NAMESPACES: OptionSpec = { flags: '-A, --all-namespaces', help: 'include all namespaces' };
 export const MONITOR_REASON: OptionSpec = {
   flags: '--reason <text>',

@@ -12,6 +12,7 @@ import {
   SELECTOR,
   VIOLATION_FILTERS,
   YES,
+  ENFORCE,
 } from '../base/option-spec.ts';
 import type { CommandSpec, OperandSpec } from './command-spec.ts';
 import { IGNORE, IMAGE_OPTIONS } from './image-commands.ts';
@@ -86,7 +87,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'protect',
       summary: 'Switch a policy to protect mode, which denies what the policy does not allow',
       details:
-        'The command lists the known programs that protect mode will deny. The change applies to the next exec. No pod restarts, and no running program is stopped.\n\nThe command changes nothing and fails if protect mode would deny the entrypoint of a container, or if neither learning nor monitor mode has seen a learned container start.',
+        'The command lists the known programs that protect mode will deny. The change applies to the next exec. No pod restarts, and no running program is stopped.\n\nThe command changes nothing and fails if protect mode would deny the entrypoint of a container, if neither learning nor monitor mode has seen a learned container start, or if a privileged DaemonSet may break.',
       operands: [POLICY],
       options: [
         ONE_CONTAINER,
@@ -95,7 +96,8 @@ export const POLICY_COMMANDS: CommandSpec = {
           help: 'only end the exception that keeps this workload in monitor mode',
         },
         { flags: '--image <image>', help: 'only end the exception that keeps this image in monitor mode' },
-        { ...YES, help: 'switch to protect mode even if that may deny the entrypoint of a container' },
+        { ...YES, help: 'switch even if that may deny an entrypoint or break a privileged DaemonSet' },
+        ...ENFORCE,
         DRY_RUN,
         ...WAIT,
       ],
@@ -193,6 +195,7 @@ export const POLICY_COMMANDS: CommandSpec = {
           help: 'apply the change in all namespaces of a cluster policy; needs --from-violations, --image or --workload',
         },
         { ...YES, help: 'with --from-violations -A or ns/NAME: skip the confirmation prompt' },
+        ...ENFORCE,
         DRY_RUN,
         ...WAIT,
       ],
@@ -240,6 +243,7 @@ export const POLICY_COMMANDS: CommandSpec = {
         { flags: '--workload <kind/name>', help: 'change only the exceptions for this workload' },
         { flags: '--image <image>', help: 'change only the exceptions for this image' },
         EVERYWHERE,
+        ...ENFORCE,
         DRY_RUN,
         ...WAIT,
       ],
@@ -256,7 +260,7 @@ export const POLICY_COMMANDS: CommandSpec = {
         { name: 'CONTAINER', completes: 'policyContainers' },
         { name: 'SETTING', repeated: true },
       ],
-      options: [IMAGE, ...ADDITIONS, EVERYWHERE, DRY_RUN, ...WAIT],
+      options: [IMAGE, ...ADDITIONS, EVERYWHERE, ...ENFORCE, DRY_RUN, ...WAIT],
       examples: [
         [
           'policy set deploy-web app drift=Deny memoryFiles=Allow',
@@ -375,6 +379,7 @@ export const POLICY_COMMANDS: CommandSpec = {
           flags: '-c, --container <name>',
           help: 'with a single --from: the name that the container has in your pods',
         },
+        ...ENFORCE,
         DRY_RUN,
         outputOption('name', 'json', 'yaml'),
       ],

@@ -10,6 +10,7 @@ import {
   repeatable,
   RESTRICT_PROGRAMS,
   YES,
+  ENFORCE,
 } from '../base/option-spec.ts';
 import type { CommandSpec, OperandSpec } from './command-spec.ts';
 
@@ -21,16 +22,6 @@ const NAME: OptionSpec = {
   flags: '--name <name>',
   help: 'the name of the cluster policy (default only-images)',
 };
-const ENFORCE = [
-  repeatable(
-    '--enforce-entrypoints <namespaces>',
-    'in these namespaces, enforce the rules even if they deny an entrypoint',
-  ),
-  repeatable(
-    '--enforce-privileged <namespaces>',
-    'in these namespaces, enforce the rules even if they may break a privileged DaemonSet',
-  ),
-];
 const CONVERT: OptionSpec = {
   flags: '--convert',
   help: 'convert a policy with binding.namespaceDefault into one for all pods, and keep its exceptions',
@@ -79,6 +70,7 @@ const ROLLOUT: readonly OptionSpec[] = [
     flags: '--no-wait',
     help: 'do not wait for nodes and rollouts; all workloads then replace their pods at the same time',
   },
+  ...ENFORCE,
   YES,
   DRY_RUN,
 ];
@@ -236,6 +228,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
           { flags: '--trial', help: 'keep the policy, and drop only the new rules that it has on trial' },
           { flags: '--restrict', help: 'keep the policy, and let applications start shells again' },
           NAME,
+          ...ENFORCE,
           YES,
           ...WAIT,
           DRY_RUN,

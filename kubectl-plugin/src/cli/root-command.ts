@@ -8,6 +8,7 @@ import {
   SELECTOR,
   VIOLATION_FILTERS,
   YES,
+  ENFORCE,
 } from '../base/option-spec.ts';
 import { STATES } from '../model/workload-row.ts';
 import type { CommandSpec } from './command-spec.ts';
@@ -80,7 +81,7 @@ export const ROOT: CommandSpec = {
         { name: 'WORKLOAD', completes: 'workloads' },
         { name: 'POLICY', completes: 'policies' },
       ],
-      options: [YES, DRY_RUN, ...WAIT],
+      options: [...ENFORCE, YES, DRY_RUN, ...WAIT],
       mainOptions: ['--wait', '--yes', '--dry-run'],
       examples: [
         ['bind deployment/web deploy-web', 'Bind the Deployment web to the policy deploy-web'],
@@ -94,7 +95,7 @@ export const ROOT: CommandSpec = {
       details:
         'When a workload is unbound, its policy is kept, and the policies of the cluster and of the namespace still apply to the new pods. The command asks for confirmation first.',
       operands: [{ name: 'WORKLOAD', completes: 'boundWorkloads' }],
-      options: [YES, DRY_RUN, ...WAIT],
+      options: [...ENFORCE, YES, DRY_RUN, ...WAIT],
       examples: [['unbind deployment/web --yes', 'Unbind a Deployment without being asked for confirmation']],
       load: async () => (await import('../commands/bind.ts')).bind,
     },
@@ -103,7 +104,7 @@ export const ROOT: CommandSpec = {
       summary: 'Convert the policies, proposals and labels of the previous API group, security.rancher.io',
       details:
         'The command copies the policies and proposals to the current API group, and keeps the old objects. It then changes the labels in the pod templates, which replaces the pods. It asks for confirmation first. The exit code is 3 if you must change an object by hand.',
-      options: [ALL_NAMESPACES, YES, DRY_RUN],
+      options: [ALL_NAMESPACES, ...ENFORCE, YES, DRY_RUN],
       examples: [['migrate -A --dry-run', 'Show what the command would convert in all namespaces']],
       load: async () => (await import('../kubewarden/migrate.ts')).migrate,
     },

@@ -6,7 +6,7 @@ import {
   clusterWorkloadPolicyObject,
   parseClusterWorkloadPolicy,
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
-import { withCommand } from '../base/prose.ts';
+import { withCommand, prose } from '../base/prose.ts';
 import { toPlainText } from '../base/line.ts';
 import { toComparableText } from '../cluster/exported-policy.ts';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
@@ -20,7 +20,7 @@ import { quoteFile } from '../base/input-file.ts';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { readManifests, type Manifest } from '../base/manifest-files.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { type Terminal, type Warning, writeNote } from '../base/terminal.ts';
+import { type Terminal, writeNote } from '../base/terminal.ts';
 import { toHandoverCommand } from '../cluster/applied-fields.ts';
 import type { CommandContext } from '../cluster/command-context.ts';
 import { clusterPolicyOf, clusterPolicyOrOutlineOf, policyOf } from '../cluster/objects.ts';
@@ -34,8 +34,12 @@ import {
   storedExceptionsOf,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { listAllPolicies, listClusterPolicies, listOwnPolicies } from '../cluster/policy-lookup.ts';
-import { previewClusterFileDenials, previewFileDenials } from '../plans/protect/file-denials.ts';
 import { diffTemporaryExceptions } from '../rules/applied-exceptions.ts';
+import { type Changes, type PolicyChange, toSpecChange } from '../plans/changes.ts';
+import { reviewChanges } from '../plans/checks/review-changes.ts';
+import { listClusterChanges } from '../plans/policies/cluster-changes.ts';
+import { describeUnknownDenials } from '../views/advice/denial-warning.ts';
+import { printNotes } from '../plans/apply-plan.ts';
 
 interface FileComparison {
   readonly path: string;
@@ -93,30 +97,48 @@ export async function diffFiles(
   }
   const differing = new Set(differences.map(({ policy }) => policy));
   const changed = given.filter((each) => differing.has(titleOfPolicy(each)));
-  for (const warning of await previewApply(reader, [...ofCluster, ...stored], changed))
-    writeNote(terminal, warning);
+  await reportReview(terminal, {
+    reader,
+    policies: await listApplied(terminal, reader, [...ofCluster, ...stored], changed),
+  });
   return differences.length === 0 ? EXIT_OK : EXIT_FINDING;
 }
 
-async function previewApply(
+/** Returns the changes that applying the files of the `changed` policies would make. */
+async function listApplied(
+  terminal: Terminal,
   client: ApiClient,
   stored: readonly KubeObject[],
   changed: readonly KubeObject[],
-): Promise<Warning[]> {
+): Promise<PolicyChange[]> {
   const inCluster = new Map(stored.map((each) => [titleOfPolicy(each), each]));
   const isNamespaced = ({ kind }: KubeObject): boolean => kind === WORKLOAD_POLICY_KIND;
-  const changes = changed.filter(isNamespaced).flatMap((file) => {
+  const changes = changed.filter(isNamespaced).map((file) => {
     const current = inCluster.get(titleOfPolicy(file));
-    return current === undefined ? [] : [[policyOf(current), policyOf(toBare(file)).spec] as const];
+    const after = policyOf(toBare(file));
+    return current === undefined ? { before: undefined, after } : toSpecChange(policyOf(current), after.spec);
   });
-  const warnings = await previewFileDenials(client, changes);
-  if (changed.every(isNamespaced)) return warnings;
+  if (changed.every(isNamespaced)) return changes;
   const parse = (objects: readonly KubeObject[]) =>
     objects.filter((each) => !isNamespaced(each)).map((each) => clusterPolicyOrOutlineOf(toBare(each)));
-  return [
-    ...warnings,
-    ...(await previewClusterFileDenials(client, parse([...inCluster.values()]), parse(changed))),
-  ];
+  const before = parse([...inCluster.values()]);
+  const after = new Map([...before, ...parse(changed)].map((each) => [each.metadata.name, each]));
+  const ofCopies = await listClusterChanges(client, before, [...after.values()]);
+  if (ofCopies === undefined)
+    writeNote(terminal, {
+      warning: describeUnknownDenials('you may not list the namespaces or their policies'),
+    });
+  return [...changes, ...(ofCopies ?? [])];
+}
+
+/** Prints what the review finds in the changes that the user's files would make. A refusal becomes a warning. */
+export async function reportReview(terminal: Terminal, changes: Changes): Promise<void> {
+  const { warnings, refusal } = await reviewChanges(changes);
+  const all = refusal === undefined ? warnings : [...warnings, { warning: refusal.problem }];
+  printNotes(
+    terminal,
+    all.map((each) => ({ ...each, warning: prose`after you apply these files, ${each.warning}` })),
+  );
 }
 
 function toBare(object: KubeObject): KubeObject {

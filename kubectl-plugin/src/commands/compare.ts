@@ -15,7 +15,7 @@ import {
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { readManifests } from '../base/manifest-files.ts';
 import { UsageError } from '../base/plugin-error.ts';
-import { type Terminal, writeNote } from '../base/terminal.ts';
+import type { Terminal } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { getProposal, policyOf } from '../cluster/objects.ts';
 import { isClusterPolicy, isMeantAsPolicy, namespaceOf, policyFromFile } from '../cluster/policy-file.ts';
@@ -23,10 +23,10 @@ import { isClusterPolicyOperand, policyName, proposalName } from '../cluster/res
 import { counted } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
-import { previewFileDenials } from '../plans/protect/file-denials.ts';
-import { diffFiles, warnOfSecondOwner } from './compare-files.ts';
+import { diffFiles, warnOfSecondOwner, reportReview } from './compare-files.ts';
 import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { diffTemporaryExceptions } from '../rules/applied-exceptions.ts';
+import { toSpecChange } from '../plans/changes.ts';
 
 /** Implements `policy diff POLICY [PROPOSAL]`, which shows what a proposal or a file would change in a policy. */
 export const diffPolicy: RunCommand = async (context, [operand = '', other], options) => {
@@ -57,8 +57,8 @@ export const diffPolicy: RunCommand = async (context, [operand = '', other], opt
     });
   }
   warnOfSecondOwner(terminal, stored);
-  for (const warning of await previewFileDenials(connection.reader, [[policy, given.policy.spec]]))
-    writeNote(terminal, warning);
+  const policies = [toSpecChange(policy, given.policy.spec)];
+  await reportReview(terminal, { reader: connection.reader, policies });
   const differences = comparePolicies(
     lastingRules(policy),
     lastingRules(given.policy),

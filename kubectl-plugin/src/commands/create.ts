@@ -6,7 +6,7 @@ import { plugin } from '../base/command.ts';
 import { prose } from '../base/prose.ts';
 import { recordOf } from '../base/kube-types.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
-import { objectAt, POLICIES, typeName } from '../cluster/objects.ts';
+import { objectAt, POLICIES, typeName, policyOf } from '../cluster/objects.ts';
 import { namespaceOf, policiesFromFile } from '../cluster/policy-file.ts';
 import { policyFromPresets } from '../drafts/presets.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
@@ -53,7 +53,11 @@ export const createPolicies = createWriteCommand(
         ? { write, show: (created: unknown) => printData(terminal, format, recordOf(created ?? object)) }
         : { write, done: [`${typeName(POLICIES)}/${name} created`] };
     });
-    return { steps };
+    const created = policies.map((each) => ({
+      before: undefined,
+      after: policyOf(objectIn(each.policy, namespaceOf(each, flags, connection))),
+    }));
+    return { changes: { reader: connection.reader, policies: created }, steps };
   },
 );
 

@@ -3,7 +3,7 @@ import { parseDuration } from '../base/duration.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { policyName } from '../cluster/resource-names.ts';
-import { createWriteCommand, EDITING, isConfirmed } from '../plans/apply-plan.ts';
+import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { planDeletedNamespace } from '../plans/rules/deleted-namespace.ts';
 import { planCanary, planMode, planScopeMode } from '../plans/rules/policy-mode.ts';
 import { findPolicyName } from '../cluster/policy-lookup.ts';
@@ -16,39 +16,40 @@ const MAX_WINDOW_MS = 365 * 86_400_000;
 
 /** Creates the command `policy protect` or `policy monitor`, which switches a policy, or a part of it, to `mode`. */
 export function createModeCommand(mode: PolicyMode): RunCommand {
-  return createWriteCommand(EDITING, async ({ connect }, [operand = ''], options) => {
-    policyName(operand);
-    const container = options.text('container');
-    const opening = mode === 'monitor' ? readMonitorRequest(options) : undefined;
-    if (opening !== undefined) {
-      const { workload, image } = (await readScope({ connect }, options)) ?? {};
-      if (workload === undefined) throw new UsageError('--for requires --workload');
-      if ((image ?? container) !== undefined)
-        throw new UsageError(
-          '--for switches a whole workload to monitor mode, so it cannot be combined with --image or --container',
-        );
-      return await planWorkloadMonitor(await connect(), operand, workload, opening);
-    }
-    const connection = await connect();
-    const narrow = await readScope({ connect }, options);
-    const scope = container === undefined ? { ...narrow } : { ...narrow, container };
-    let name: string;
-    try {
-      name = await findPolicyName(connection, operand);
-    } catch (error) {
-      if (!(error instanceof PluginError)) throw error;
-      if (mode === 'monitor')
-        throw (await findMissingCopyError(connection, operand, narrow?.workload)) ?? error;
-      const plan = await planDeletedNamespace(connection, policyName(operand), scope);
-      if (plan === undefined) throw error;
-      return plan;
-    }
-    const plan =
-      narrow === undefined
+  return createWriteCommand(
+    { ...EDITING, yesOverrides: mode === 'protect' },
+    async ({ connect }, [operand = ''], options) => {
+      policyName(operand);
+      const container = options.text('container');
+      const opening = mode === 'monitor' ? readMonitorRequest(options) : undefined;
+      if (opening !== undefined) {
+        const { workload, image } = (await readScope({ connect }, options)) ?? {};
+        if (workload === undefined) throw new UsageError('--for requires --workload');
+        if ((image ?? container) !== undefined)
+          throw new UsageError(
+            '--for switches a whole workload to monitor mode, so it cannot be combined with --image or --container',
+          );
+        return await planWorkloadMonitor(await connect(), operand, workload, opening);
+      }
+      const connection = await connect();
+      const narrow = await readScope({ connect }, options);
+      const scope = container === undefined ? { ...narrow } : { ...narrow, container };
+      let name: string;
+      try {
+        name = await findPolicyName(connection, operand);
+      } catch (error) {
+        if (!(error instanceof PluginError)) throw error;
+        if (mode === 'monitor')
+          throw (await findMissingCopyError(connection, operand, narrow?.workload)) ?? error;
+        const plan = await planDeletedNamespace(connection, policyName(operand), scope);
+        if (plan === undefined) throw error;
+        return plan;
+      }
+      return narrow === undefined
         ? await planMode(connection, name, mode, container)
         : await planScopeMode(connection, name, mode, scope);
-    return isConfirmed(options) ? { ...plan, harm: undefined } : plan;
-  });
+    },
+  );
 }
 
 export const canary = createWriteCommand(EDITING, async ({ connect, now }, [operand = ''], options) => {

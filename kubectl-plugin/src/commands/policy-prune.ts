@@ -20,8 +20,9 @@ import { type ImageReader, withImageReader } from '../image/image-reader.ts';
 import { counted } from '../output/named.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { reporting, saying } from '../plans/plan.ts';
-import { editPolicy, type RuleChange, toRemoval } from '../rules/rule-edits.ts';
+import { editPolicy, toRemoval } from '../rules/rule-edits.ts';
 import { findPolicyName } from '../cluster/policy-lookup.ts';
+import { toSpecChange } from '../plans/changes.ts';
 
 /** The directories into which applications commonly unpack or download programs while they run. */
 const RUN_TIME_DIRECTORIES = ['/tmp', '/var/tmp', '/var/cache', '/run', '/home', '/root'];
@@ -38,7 +39,8 @@ export const prunePolicy = createWriteCommand(
     const imageOptions = parseImageOptions(options, { sources: ['registry'] });
     const connection = await connect();
     const { title, get, update } = objectAt(connection, POLICIES, await findPolicyName(connection, operand));
-    const policy = policyOf(await get());
+    const stored = await get();
+    const policy = policyOf(stored);
     const manager = managerOf(policy);
     if (manager !== undefined)
       throw new PluginError(
@@ -49,7 +51,7 @@ export const prunePolicy = createWriteCommand(
     let summary = '';
     const print = (line: string) => (summary += `${escapeUnprintable(line)}\n`);
 
-    const edits: RuleChange[] = [];
+    const absentFiles: { containerName: string; executablePath: ExecutablePath }[] = [];
     await withImageReader(imageOptions, terminal, async (reader) => {
       for (const [container, { executables }] of policy.spec.rulesByContainer) {
         const users = history.filter((each) => each.name === container);
@@ -64,10 +66,11 @@ export const prunePolicy = createWriteCommand(
             ? 'it matches --ignore'
             : keptBecause;
           print(reason === undefined ? `  remove ${path}` : `  keep ${path}: ${reason}`);
-          if (reason === undefined) edits.push(toRemoval(container, path));
+          if (reason === undefined) absentFiles.push({ containerName: container, executablePath: path });
         }
       }
     });
+    const edits = absentFiles.map((each) => toRemoval(each.containerName, each.executablePath));
     if (edits.length === 0) return { summary, steps: [saying(`Nothing to remove from ${title}.`)] };
     async function write(): Promise<void> {
       const known = new Set(history.map(identityOf));
@@ -79,8 +82,10 @@ export const prunePolicy = createWriteCommand(
       await update((object) => editPolicy(object, edits).object);
     }
     const paths = counted(edits.length, 'path');
+    const change = toSpecChange(policy, policyOf(editPolicy(stored, edits).object).spec);
     return {
       summary,
+      changes: { reader: connection.reader, policies: [{ ...change, absentFiles }] },
       question: [`Remove ${paths}?`],
       steps: [{ write, ...reporting('Removed', 'remove', `${paths} from ${title}`) }],
     };

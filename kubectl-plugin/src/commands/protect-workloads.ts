@@ -21,7 +21,7 @@ import { isPodType, splitTypeAndName, splitWorkload } from '../cluster/workloads
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protect/protection-writes.ts';
-import { type CheckedWorkload, previewFirstStarts, previewRestarts } from '../plans/protect/unseen-starts.ts';
+import { type CheckedWorkload, previewRestarts } from '../plans/protect/restart-preview.ts';
 import { rulesSinceOf } from '../evidence/observation.ts';
 import { findRemainingDenials, inMonitorMode } from '../plans/unprotect/remaining-denials.ts';
 import { describeDenying } from '../plans/unprotect/unprotection.ts';
@@ -50,6 +50,7 @@ import { readMonitorRequest } from '../plans/unprotect/monitor-request.ts';
 import { resolveWorkload, workloadNotFound } from '../model/workload-names.ts';
 import type { Note } from '../base/terminal.ts';
 import { planWorkloadPause } from '../plans/unprotect/pause-plans.ts';
+import { type Accepted, readAccepted } from '../plans/refusal.ts';
 
 interface ProtectRequest {
   readonly mode: PolicyMode;
@@ -59,6 +60,7 @@ interface ProtectRequest {
   readonly ignoresGaps: boolean;
   readonly deniesShells: boolean;
   readonly records: boolean;
+  readonly accepted: Accepted;
   /** The system namespaces whose workloads `-A` does not change. The list is empty without `-A`. */
   readonly spared: readonly string[];
 }
@@ -80,6 +82,7 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
     deniesShells,
     records,
     ignoresGaps: options.flag('ignore-gaps'),
+    accepted: readAccepted(options),
     spared: where.includes('-A')
       ? ['kube-system', ...(await findExemptNamespaces(connection.reader)).byAny]
       : [],
@@ -90,7 +93,7 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
   const plan = planWorkloads(connection, workloads, { decide, parallel, restricts, result });
   const exitCode = exitCodeOf(plan, operands);
 
-  const notes = [...(plan.notes ?? []), ...(await previewStarts(connection, plan))];
+  const notes = [...(plan.notes ?? []), ...previewStarts(plan)];
   const creates = plan.planned.filter(({ step }) => step.actions.includes('create'));
   if (records && creates.length > 0) notes.push({ warning: RECORDING_WARNING });
   if (deniesShells) notes.push(...warnOfDoubleShellRules(workloads));
@@ -159,21 +162,21 @@ function isDenying({ own }: WorkloadDetails): boolean {
  * under the rules that will be enforced. A workload is checked only if the command switches it to protect mode, or
  * makes its rules stricter while it is in protect mode.
  */
-async function previewStarts({ reader }: Connection, { planned }: WorkloadPlan): Promise<readonly Note[]> {
+function previewStarts({ planned }: WorkloadPlan): readonly Note[] {
   const checked: CheckedWorkload[] = [];
   for (const { workload, step } of planned) {
-    const { row, own, pods, object } = workload;
+    const { row, own, pods } = workload;
     const isRestricted = step.actions.includes('restrict');
     const deniesMore = step.actions.includes('protect') || (isRestricted && isDenying(workload));
     if (own === undefined || !deniesMore) continue;
     const title = `${row.kind} ${row.namespace}/${row.name}`;
     const rulesSinceMs = isRestricted ? Infinity : rulesSinceOf(own);
-    checked.push({ title, namespace: row.namespace, pods, template: object?.template, rulesSinceMs });
+    checked.push({ title, pods, rulesSinceMs });
   }
   // Leave workloads without pods out of the warning about restarts. `planWorkloads` already warns if a workload is
   // switched to protect mode before any pod has run under its policy.
   const running = checked.filter(({ pods }) => pods.length > 0);
-  return [...previewRestarts(running), ...(await previewFirstStarts(reader, checked))];
+  return previewRestarts(running);
 }
 
 /**

@@ -26,6 +26,7 @@ import { parseSetting } from '../rules/setting-text.ts';
 import { planClusterEasing, planClusterRelease } from '../plans/unprotect/cluster-unprotection.ts';
 import { planClusterPause } from '../plans/unprotect/cluster-pause.ts';
 import { planNamespacePause } from '../plans/unprotect/pause-plans.ts';
+import { readAccepted } from '../plans/refusal.ts';
 
 export const protectCluster = createWriteCommand(PROTECTING, async (context, _operands, options) => {
   const protection = readProtection(context, options);
@@ -92,15 +93,12 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
   const additions: Writable<Settings> = {};
   if (restricts) additions.shells = 'Deny';
   if (denied.length > 0) Object.assign(additions, parseSetting('denied', [...new Set(denied)]));
-  const namespacesIn = (option: string) =>
-    options.texts(option).flatMap((each) => each.split(',').map(namespaceName));
   const protection = {
     mode: modeOf(options),
     converts: options.flag('convert'),
     allowsLearned,
     records: options.flag('record'),
-    enforcesEntrypoints: namespacesIn('enforce-entrypoints'),
-    enforcesPrivileged: namespacesIn('enforce-privileged'),
+    enforcesPrivileged: readAccepted(options).privileged ?? [],
     readyAfter: readReadyAfter(options),
     additions: Object.keys(additions).length > 0 ? additions : undefined,
   };

@@ -6,9 +6,10 @@ import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
 import { clusterNowMs } from '../base/cluster-clock.ts';
-import { findEntered, forecast } from './forecast.ts';
+import { forecast } from './forecast.ts';
 import { listKnownExecs } from './known-execs.ts';
 import type { Namespace } from '../model/namespace.ts';
+import { findEntered } from './exec-roles.ts';
 
 /**
  * The default `reason` of the exceptions that `policy allow --from-violations -A` adds. It never varies, so a later run

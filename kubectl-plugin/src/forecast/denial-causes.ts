@@ -78,7 +78,10 @@ export function describeFile({ source, exec }: Denial): string {
 
 /** Says how the exec `first` is known. For a violation, it counts the violations of the same file in `denied`. */
 export function describeSource(first: Denial, denied: readonly Denial[]): string {
-  if (first.source === 'learning') return 'as learning has seen';
+  if (first.source === 'learning')
+    return first.promotedTo === undefined
+      ? 'as learning has seen'
+      : `as its policy ${first.promotedTo} shows`;
   if (first.source === 'entrypoint') return 'with which the container starts';
   if (first.source !== 'violation') return 'as its spec shows';
   if (first.exec.origin === 'snapshot') return 'found running';

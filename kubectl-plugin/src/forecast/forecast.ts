@@ -1,7 +1,7 @@
 // Forecasts which known execs a change of policies would deny. Every preview, warning, refusal, next step and check of
 // readiness filters the result of `forecast`, so that commands which make the same change cannot disagree.
 import { isDeepStrictEqual } from 'node:util';
-import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
+import { isProgramOf } from '@runtime-enforcer/api/learning/hook-command';
 import {
   type AppliedPolicy,
   isImplicit,
@@ -13,30 +13,46 @@ import {
 } from '@runtime-enforcer/api/policy/applied-policies';
 import { AFTER_ALL_ENDS, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { asViolation, decideRecorded, isHiddenByRedaction } from '@runtime-enforcer/api/policy/recorded-exec';
+import {
+  asViolation,
+  decideRecorded,
+  isHiddenByRedaction,
+  listablePath,
+  prepareRecorded,
+} from '@runtime-enforcer/api/policy/recorded-exec';
 import { listedCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
-import { MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
+import { MODE_LABEL, POLICY_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isConditionReason, type ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { isOfImage } from '@runtime-enforcer/api/schema/image-reference';
 import { isMultiCall } from '@runtime-enforcer/api/shell/known-programs';
-import { attributeExec } from '@runtime-enforcer/api/status/violations/exec-attribution';
 import { clusterNowMs } from '../base/cluster-clock.ts';
-import { labelsOf, type Pod } from '../base/kube-types.ts';
+import { labelsOf, toMs } from '../base/kube-types.ts';
 import { oncePerObject } from '../base/memoize.ts';
 import { rulesSinceOf } from '../evidence/observation.ts';
 import type { Namespace } from '../model/namespace.ts';
-import type { Workload } from '../model/workload.ts';
-import { type KnownExec, listEntrypoints, listKnownExecs } from './known-execs.ts';
+import { type Workload, toWorkloadKey } from '../model/workload.ts';
+import {
+  type KnownExec,
+  listEntrypoints,
+  listKnownExecs,
+  listHookPrograms,
+  listPromoted,
+} from './known-execs.ts';
+import { pathKey, listedPaths } from '@runtime-enforcer/api/learning/learned-paths';
+import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import { type ExecRole, findRole, isNamedByHook, type Sequel, startsAgain } from './exec-roles.ts';
+import { hasNewImage, MonitoredStarts } from './later-starts.ts';
 
 export interface Change {
   /** The policies that are added or replaced, as they will be. Only their denials are returned, unless `rollout` is set. */
   readonly after?: readonly WorkloadPolicy[];
   /** The workloads to look at. The default is all. */
   readonly workloads?: readonly Workload[] | undefined;
-  /** Set if the pods of `workloads` are replaced. `boundTo` is the policy that the new pods name, if it is a new one. */
-  readonly rollout?: { readonly boundTo: string | undefined };
+  /**
+   * Set if the pods of `workloads` are replaced. `boundTo` is the policy that the new pods name, if it is a new one, and
+   * `isUnbound` means that they name none.
+   */
+  readonly rollout?: { readonly boundTo: string | undefined; readonly isUnbound?: boolean };
 }
 
 /**
@@ -61,8 +77,8 @@ export type Denial = KnownExec &
     readonly workload: Workload;
     readonly policy: WorkloadPolicy;
     readonly begins: (typeof BEGINNINGS)[number];
-    /** A container cannot start without its `entrypoint`. A `session` is an exec that came from `kubectl exec`. */
-    readonly role: 'entrypoint' | 'session' | 'application';
+    readonly role: ExecRole;
+    readonly isOutdated: Sequel['isOutdated'];
   };
 
 type Labels = ReadonlyMap<string, string>;
@@ -75,19 +91,41 @@ export function forecast(namespace: Namespace, change: Change): Denial[] {
   const { after = [], workloads = namespace.workloads } = change;
   // The stored policies are indexed once for each namespace. What a set remembers depends on the time, and is not kept.
   const before = new PolicySet([], storedPoliciesOf(namespace));
-  const outlook = { namespace, change, before, after: new PolicySet(after, before), nowMs: clusterNowMs() };
+  const nowMs = clusterNowMs();
+  const starts = new MonitoredStarts(namespace, nowMs);
+  const outlook = { namespace, change, before, after: new PolicySet(after, before), nowMs, starts };
   const mayApply =
     change.rollout !== undefined || after.some(isImplicit) ? () => true : createLabelTest(after);
   return workloads.flatMap((workload) => {
     if (workload.isExempt || !mayApply(workload)) return [];
     const bound = listLabels(workload).flatMap((labels) => before.named(labels) ?? []);
-    const known = [
-      ...listKnownExecs(workload),
-      ...(after.length > 0 ? listEntrypoints(workload, bound) : []),
-    ];
+    const intended = intendedPoliciesOf(namespace).get(workload.key);
+    const own = [...new Set(intended === undefined ? bound : [...bound, intended])];
+    const known = [...listKnownExecs(workload), ...listPromoted(workload, own)];
+    if (after.length > 0 || change.rollout !== undefined)
+      known.push(...listEntrypoints(workload, own), ...listHookPrograms(workload));
     return withoutRepeats(known.flatMap((each) => findDenials(outlook, workload, each)));
   });
 }
+
+/** Returns the forecast for the write of one policy. A command's preview and its review ask for the same one. */
+export function forecastPolicy(namespace: Namespace, policy: WorkloadPolicy): readonly Denial[] {
+  return forecastsOf(policy).getOrInsertComputed(namespace, () => forecast(namespace, { after: [policy] }));
+}
+
+const forecastsOf = oncePerObject((_policy: WorkloadPolicy) => new WeakMap<Namespace, readonly Denial[]>());
+
+/** The policy that was promoted for each workload, whether or not the workload is bound to it. */
+const intendedPoliciesOf = oncePerObject(({ policies }: Namespace) => {
+  const byWorkload = new Map<string, WorkloadPolicy>();
+  for (const policy of policies) {
+    const proposal = policy.metadata.labels.get(PROMOTED_FROM_LABEL);
+    const ref =
+      proposal === undefined ? undefined : (policy.spec.binding.workload ?? workloadOfProposal(proposal));
+    if (ref !== undefined) byWorkload.set(toWorkloadKey(ref), policy);
+  }
+  return byWorkload;
+});
 
 /** Returns a test whether the pods of a workload may name one of these policies in their label. */
 function createLabelTest(policies: readonly WorkloadPolicy[]): (workload: Workload) => boolean {
@@ -113,10 +151,19 @@ export function isNew({ begins }: Denial): boolean {
   return begins === 'now' || begins === 'later';
 }
 
-/** Whether the change is certain to deny a program that a violation has shown to be the entrypoint of a container. */
+/** Whether the change is certain to deny the entrypoint of a container. */
 export function stopsContainer(denial: Denial): boolean {
-  const { source, role, certainty } = denial;
-  return isNew(denial) && source === 'violation' && role === 'entrypoint' && certainty === 'certain';
+  return isNew(denial) && denial.role === 'entrypoint' && denial.certainty === 'certain';
+}
+
+/** Whether the change is certain to deny a program that a privileged DaemonSet may need. */
+export function endangersNode(denial: Denial): boolean {
+  const { workload, exec, role, certainty, isOutdated } = denial;
+  if (!isNew(denial) || certainty !== 'certain' || !workload.isPrivilegedDaemonSet) return false;
+  if (!startsAgain(workload, exec.containerName)) return false;
+  // In a container with exec probes, `role` cannot tell a probe from `kubectl exec`, which must never cause a refusal.
+  if (exec.origin === 'exec' || exec.origin === 'probe') return isNamedByHook(workload, exec);
+  return role === 'entrypoint' || (role === 'application' && !isOutdated);
 }
 
 /** Whether an exec is known from a violation of `policy` itself, or of its trial. */
@@ -175,6 +222,7 @@ interface Outlook {
   readonly before: PolicySet;
   readonly after: PolicySet;
   readonly nowMs: number;
+  readonly starts: MonitoredStarts;
 }
 
 /** Returns one denial for each policy that does not allow the exec in some pod of the workload. */
@@ -182,7 +230,7 @@ function findDenials(outlook: Outlook, workload: Workload, known: KnownExec): De
   const { change, before, after, nowMs } = outlook;
   const byPolicy = new Map<WorkloadPolicy, Denial>();
   for (const labels of listLabels(workload, known)) {
-    const labelsAfter = change.rollout ? toNextLabels(workload, change.rollout.boundTo) : labels;
+    const labelsAfter = change.rollout ? toNextLabels(workload, change.rollout) : labels;
     for (const atMs of after.hasEnds ? [nowMs, AFTER_ALL_ENDS] : [nowMs]) {
       for (const { policy, rules } of after.select(known, labelsAfter, atMs)) {
         if (change.rollout === undefined && change.after?.includes(policy) !== true) continue;
@@ -194,20 +242,66 @@ function findDenials(outlook: Outlook, workload: Workload, known: KnownExec): De
         )
           continue;
         const earlier = before.select(known, labels, atMs);
-        const violation = checkInferred(known, found, policy, earlier);
+        const violation = checkInferred(workload, known, found, policy, earlier);
         if (violation === undefined) continue;
         let begins: Denial['begins'] = atMs === nowMs ? 'now' : 'later';
         if (rules.mode !== 'protect') begins = 'never';
         else if (earlier.some((each) => deniesAlready(each, known, policy, violation))) begins = 'earlier';
         const other = byPolicy.get(policy);
         if (other && BEGINNINGS.indexOf(other.begins) <= BEGINNINGS.indexOf(begins)) continue;
-        const role = findRole(outlook.namespace, workload, known);
-        byPolicy.set(policy, { ...known, ...violation, workload, policy, begins, role });
+        const sequel = findSequel(outlook, workload, known);
+        const role = findRole(outlook.namespace, workload, known, sequel);
+        byPolicy.set(policy, {
+          ...known,
+          ...violation,
+          workload,
+          policy,
+          begins,
+          role,
+          isOutdated: sequel.isOutdated,
+        });
       }
     }
   }
   return [...byPolicy.values()];
 }
+
+function findSequel(outlook: Outlook, workload: Workload, known: KnownExec): Sequel {
+  const hasMonitoredStart = () => findMonitoredStart(outlook, workload, known) > 0;
+  if (known.isAcknowledged !== true) return { isOutdated: false, hasMonitoredStart };
+  // A learned exec is as outdated as the violations of its file.
+  const isSame = ({ exec }: KnownExec) => pathKey(exec) === pathKey(known.exec);
+  const reports = (known.source === 'violation' ? [known] : listKnownExecs(workload).filter(isSame)).filter(
+    (each) => each.source === 'violation',
+  );
+  const isOutdated = reports.every(
+    (each) =>
+      each.isAcknowledged === true &&
+      (hasNewImage(workload, each.exec) ||
+        findMonitoredStart(outlook, workload, each) > toMs(each.exec.lastObservedTimestamp)),
+  );
+  return { isOutdated, hasMonitoredStart };
+}
+
+/** Returns when the latest pod was created whose start would have shown the exec as a violation, or 0 if none would. */
+function findMonitoredStart(
+  { before, nowMs, starts }: Outlook,
+  workload: Workload,
+  known: KnownExec,
+): number {
+  const [first = [], ...others] = listLabels(workload, known).map((labels) =>
+    before
+      .select(known, labels, nowMs)
+      .filter(({ policy, rules }) => findViolation(known, policy, rules) !== undefined)
+      .map(({ policy }) => policy),
+  );
+  const reporters = first.filter((policy) => others.every((each) => each.includes(policy)));
+  return Math.max(0, ...reporters.map((policy) => starts.findLatest(workload, policy) ?? 0));
+}
+
+const deciderOf = oncePerObject(({ source, exec }: KnownExec) =>
+  prepareRecorded(source === 'violation' ? asViolation(exec) : exec),
+);
 
 /** Decides a known exec under the rules of `policy`, whatever their mode. Returns undefined if they allow it. */
 function findViolation(
@@ -221,8 +315,13 @@ function findViolation(
     return executables?.foreignRoot === 'Allow'
       ? undefined
       : { reason: 'ForeignMount', certainty: 'certain' };
-  const decision = decideRecorded(rules, source === 'violation' ? asViolation(exec) : exec);
+  if (source === 'hook') return findHookViolation(known, rules);
+  const decision = deciderOf(known)(rules);
   if (decision.outcome !== 'violation') return undefined;
+  // The kernel usually sees the twin, so a denial of the path as it is written has no effect then.
+  const twin = source === 'spec' ? known.twin : undefined;
+  if (twin && decideRecorded(rules, { ...exec, executablePath: twin }).outcome !== 'violation')
+    return undefined;
   const { reason } = decision;
   // An allow-list does not record whether a file is from the image, so another policy may allow the file.
   const isStateAssumed =
@@ -239,11 +338,28 @@ function findViolation(
   return { reason, certainty: mayBeListed ? 'unrecorded' : 'certain' };
 }
 
+/** The name in a probe or a hook can be a symbolic link, of which a policy lists only the target. So the result is a guess. */
+function findHookViolation(
+  { exec, paths }: KnownExec & { source: 'hook' },
+  rules: EffectiveRules,
+): Violation | undefined {
+  const reasons = paths.flatMap((executablePath) => {
+    const decision = decideRecorded(rules, { ...exec, executablePath });
+    return decision.outcome === 'violation' ? decision.reason : [];
+  });
+  if (reasons.includes('Denied')) return { reason: 'Denied', certainty: 'unrecorded' };
+  const listed = rules.executables === undefined ? [] : listedPaths(rules.executables);
+  if (reasons.length < paths.length || listed.some((path) => isProgramOf(exec.executablePath, path)))
+    return undefined;
+  return { reason: 'Unlisted', certainty: 'unrecorded' };
+}
+
 /**
  * Checks the violation of an exec that was only inferred against the policies before the change. Returns undefined if
  * they show that the exec does not occur in this form.
  */
 function checkInferred(
+  workload: Workload,
   known: KnownExec,
   violation: Violation,
   policy: WorkloadPolicy,
@@ -252,6 +368,17 @@ function checkInferred(
   const { source, exec } = known;
   const forbids = (each: AppliedPolicy) => findViolation(known, each.policy, each.rules) !== undefined;
   const stored = earlier.find((each) => each.policy.metadata.name === policy.metadata.name);
+  // A probe repeats all the time, so the policy has a violation for it if the guess is right.
+  if (source === 'hook')
+    return known.isProbe && workload.pods.length > 0 && stored !== undefined && forbids(stored)
+      ? undefined
+      : violation;
+  // The review before the promotion has compared a policy with its own proposal, and `--restrict` is derived from it. So
+  // for that policy, only a file that the change takes away counts.
+  if (source === 'learning' && known.promotedTo === policy.metadata.name)
+    return stored === undefined || forbids(stored) || isConditionReason(violation.reason)
+      ? undefined
+      : violation;
   if (source === 'entrypoint') {
     if (stored !== undefined && !forbids(stored)) return violation;
     // The path may be a symbolic link, of which an allow-list has only the target. So unless the change takes its
@@ -335,42 +462,14 @@ function listLabels(workload: Workload, known?: KnownExec): readonly Labels[] {
   return [new Map([...inferred, [POLICY_LABEL, known.reporter.metadata.name]])];
 }
 
-function toNextLabels({ specs: [pod] }: Workload, boundTo: string | undefined): Labels {
+function toNextLabels(
+  { specs: [pod] }: Workload,
+  { boundTo, isUnbound }: NonNullable<Change['rollout']>,
+): Labels {
   const labels = new Map(pod && labelsOf(pod));
+  if (isUnbound === true) labels.delete(POLICY_LABEL);
   return boundTo === undefined ? labels : labels.set(POLICY_LABEL, boundTo);
 }
-
-function findRole(namespace: Namespace, workload: Workload, known: KnownExec): Denial['role'] {
-  const { source, exec, isAcknowledged } = known;
-  if (source === 'entrypoint') return 'entrypoint';
-  if (source === 'violation' && exec.caller === FIRST_PROGRAM) {
-    // A container of `kubectl debug` never starts again, and is not among the containers below. After an
-    // acknowledgement, a container that has another image now does not count either.
-    const mayRepeat = ({ spec }: Pod): boolean =>
-      [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].some(
-        ({ name, image = '' }) =>
-          name === exec.containerName && (!isAcknowledged || isOfImage(image, exec.image ?? image)),
-      );
-    const isHidden = namespace.areWorkloadsHidden && workload.allSpecs.length === 0;
-    if (workload.isActive ? workload.specs.some(mayRepeat) : isHidden) return 'entrypoint';
-  }
-  const isEnteredOnlyBySessions = !findEntered(workload).has(exec.containerName);
-  return attributeExec(exec, { isEnteredOnlyBySessions }) === 'session' ? 'session' : 'application';
-}
-
-/**
- * Returns the containers that have an exec probe or hook, or that share their process namespace. In these containers,
- * an exec that is recorded as coming from outside is not necessarily a `kubectl exec`.
- */
-export const findEntered = oncePerObject(({ allSpecs }: Workload): ReadonlySet<string> => {
-  const entered = new Set<string>();
-  for (const { spec } of allSpecs) {
-    const sharesProcesses = spec?.shareProcessNamespace === true || spec?.hostPID === true;
-    for (const [container, programs] of hookCommands(spec))
-      if (sharesProcesses || programs.length > 0) entered.add(container);
-  }
-  return entered;
-});
 
 /**
  * Leaves out the second path of a file in the pod spec, and the violations that further policies have recorded for the
@@ -384,6 +483,7 @@ function withoutRepeats(denials: readonly Denial[]): Denial[] {
   };
   const kept = new Map<string, Denial[]>();
   return denials
+    .filter((each) => each.source !== 'hook' || !denials.some((other) => showsHook(other, each)))
     .toSorted((one, other) => rank(one) - rank(other))
     .filter((denial) => {
       const { policy, source, exec } = denial;
@@ -401,6 +501,14 @@ function withoutRepeats(denials: readonly Denial[]): Denial[] {
       alike.push(denial);
       return true;
     });
+}
+
+/** Whether a denial is of the file that the guess `hook` only names. */
+function showsHook({ source, policy, exec }: Denial, hook: Denial): boolean {
+  if (source === 'hook' || policy !== hook.policy || exec.containerName !== hook.exec.containerName)
+    return false;
+  const path = listablePath(exec);
+  return path !== undefined && isProgramOf(hook.exec.executablePath, path);
 }
 
 function isRepeat(one: Denial, other: Denial): boolean {

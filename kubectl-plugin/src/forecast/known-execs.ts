@@ -1,4 +1,4 @@
-// Collects what a workload is known to run, from its pod specs, its violations and its proposal. Whether a policy allows
+// Collects what a workload is known to run, from its pod specs, its violations, its proposal and its own policy. Whether a policy allows
 // these execs is decided in forecast.ts.
 import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
 import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
@@ -14,8 +14,16 @@ import { oncePerObject } from '../base/memoize.ts';
 import type { WorkloadContainer } from '../evidence/narrow-scope.ts';
 import { findLearnedStarts } from '../evidence/shell-starts.ts';
 import { findInitFilling, type InitFilling, kernelPaths, mountOf } from '../model/pod-volumes.ts';
-import { findSpecStarts } from '../model/spec-starts.ts';
+import { findSpecStarts, findCommand } from '../model/spec-starts.ts';
 import type { Workload } from '../model/workload.ts';
+import { containersOf, hookCommands, isProgramOf } from '@runtime-enforcer/api/learning/hook-command';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import { entriesOf } from '@runtime-enforcer/api/resources/rule-settings';
+import type {
+  Observation,
+  WorkloadPolicyProposal,
+} from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { isOfImage } from '@runtime-enforcer/api/schema/image-reference';
 
 type PlacedExec = RecordedExec &
   WorkloadContainer &
@@ -32,7 +40,15 @@ export type KnownExec = {
   readonly isAcknowledged?: boolean;
 } & (
   | { readonly source: 'violation'; readonly exec: ViolationRecord; readonly reporter: WorkloadPolicy }
-  | { readonly source: 'learning'; readonly proposal: string }
+  | {
+      readonly source: 'learning';
+      /** The name of the proposal that has the exec. It is undefined once the proposal is promoted. */
+      readonly proposal: string | undefined;
+      /** The name of the workload's own policy, if the exec is known from that policy. */
+      readonly promotedTo?: string;
+      /** Whether the container started with this file, and may still do so. */
+      readonly isFirstProgram?: boolean;
+    }
   /** The pod spec starts or loads the file from a volume. */
   | {
       readonly source: 'spec';
@@ -45,14 +61,29 @@ export type KnownExec = {
   | { readonly source: 'host' }
   /** The container probably starts with this file. See {@link listEntrypoints}. */
   | { readonly source: 'entrypoint' }
+  /** A probe or a lifecycle hook names the program. `exec` has the name as it is written, which may mean any of `paths`. */
+  | { readonly source: 'hook'; readonly paths: readonly ExecutablePath[]; readonly isProbe: boolean }
 );
+
+type LearnedExec = KnownExec & { readonly source: 'learning' };
+
+/** The directories in which most images look for a program whose name has no slash. */
+const USUAL_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 
 const learnedCallsOf = oncePerObject(readLearnedCalls);
 
 /** Returns the execs that the workload's pod specs show, followed by its violations and by its learned execs. */
 export const listKnownExecs = oncePerObject((workload: Workload): readonly KnownExec[] => {
-  const declared = workload.allSpecs.flatMap((pod) => listDeclared(workload, pod));
-  const distinct = new Map(declared.map((each) => [JSON.stringify(each.exec), each]));
+  const distinct = new Map<string, KnownExec>();
+  for (const pod of workload.allSpecs) {
+    for (const known of listDeclared(workload, pod)) {
+      const key = JSON.stringify(known.exec);
+      const [firstSeen] = [distinct.get(key)?.exec.firstSeen, pod.metadata.creationTimestamp]
+        .filter((time) => time !== undefined)
+        .sort();
+      distinct.set(key, firstSeen === undefined ? known : { ...known, exec: { ...known.exec, firstSeen } });
+    }
+  }
   const reported = workload.violations.map(
     ({ policy: reporter, record: exec, isAcknowledged }): KnownExec => ({
       source: 'violation',
@@ -61,7 +92,8 @@ export const listKnownExecs = oncePerObject((workload: Workload): readonly Known
       isAcknowledged,
     }),
   );
-  return [...distinct.values(), ...reported, ...listLearned(workload)];
+  const learned = workload.proposal === undefined ? [] : listLearned(workload, workload.proposal);
+  return [...distinct.values(), ...reported, ...learned];
 });
 
 /**
@@ -72,20 +104,112 @@ export const listKnownExecs = oncePerObject((workload: Workload): readonly Known
 export function listEntrypoints(workload: Workload, policies: readonly WorkloadPolicy[]): KnownExec[] {
   const [pod] = workload.specs;
   if (pod === undefined) return [];
-  const learned = policies
-    .flatMap((policy) => learnedCallsOf(policy)?.observations ?? [])
-    .filter(({ callers = [] }) => callers.some(({ caller }) => caller === FIRST_PROGRAM));
+  const learned = policies.flatMap((policy) => learnedCallsOf(policy)?.observations ?? []);
   const entrypoints: KnownExec[] = [];
   for (const { name, command = [] } of [
     ...(pod.spec?.initContainers ?? []),
     ...(pod.spec?.containers ?? []),
   ]) {
-    const own = learned.filter(({ containerName }) => containerName === name);
+    const own = listFirstPrograms(pod, name, learned);
     const paths = [...command.slice(0, 1).flatMap(toPaths), ...own.map((each) => each.executablePath)];
     for (const executablePath of new Set(paths))
       entrypoints.push({ source: 'entrypoint', exec: { ...toStart(workload, pod, name), executablePath } });
   }
   return entrypoints;
+}
+
+/** Returns the files with which learning saw a container start, unless the pod now has another command or image. */
+function listFirstPrograms(pod: Pod, container: string, observations: readonly Observation[]): Observation[] {
+  const image = new Map(imagesOf(pod)).get(container) ?? '';
+  const first = observations.filter(
+    ({ containerName, callers = [], images = [] }) =>
+      containerName === container &&
+      callers.some(({ caller }) => caller === FIRST_PROGRAM) &&
+      (images.length === 0 || images.some((each) => isOfImage(image, each))),
+  );
+  const command = findCommand(pod.spec, container);
+  return command === undefined || first.some((each) => isProgramOf(command, each.executablePath))
+    ? first
+    : [];
+}
+
+/** Returns the programs that the workload's probes and lifecycle hooks name, except those on volumes. */
+export const listHookPrograms = oncePerObject((workload: Workload): readonly KnownExec[] => {
+  const [pod] = workload.specs;
+  if (pod === undefined || !workload.isActive) return [];
+  const known: KnownExec[] = [];
+  for (const [container, names] of hookCommands(pod.spec)) {
+    if (names.length === 0) continue;
+    const { lifecycle } = containersOf(pod.spec).get(container) ?? {};
+    const ofLifecycle = hookCommands({ containers: [{ name: container, lifecycle }] }).get(container) ?? [];
+    for (const name of names) {
+      const paths = (name.includes('/') ? [name] : USUAL_PATH.map((each) => `${each}/${name}`)).flatMap(
+        toPaths,
+      );
+      const isOnVolume = name.startsWith('/') && mountOf(pod.spec, container, name) !== undefined;
+      if (paths.length === 0 || name.includes('$') || isOnVolume) continue;
+      const exec = { ...toStart(workload, pod, container), executablePath: name };
+      known.push({ source: 'hook', exec, paths, isProbe: !ofLifecycle.includes(name) });
+    }
+  }
+  return known;
+});
+
+/**
+ * Returns the execs that the workload's own policies show. Promotion deletes the proposal, but the policy keeps the
+ * observations in an annotation. Where those are missing, the policy's lists show the files that are not from the image.
+ */
+export function listPromoted(workload: Workload, policies: readonly WorkloadPolicy[]): KnownExec[] {
+  return policies.flatMap((policy) =>
+    isImplicit(policy)
+      ? []
+      : promotedOf(workload).getOrInsertComputed(policy, () => readPromoted(workload, policy)),
+  );
+}
+
+const promotedOf = oncePerObject((_workload: Workload) => new WeakMap<WorkloadPolicy, KnownExec[]>());
+
+function readPromoted(workload: Workload, policy: WorkloadPolicy): KnownExec[] {
+  const [pod] = workload.specs;
+  if (pod === undefined) return [];
+  const { metadata, spec } = policy;
+  const status = learnedCallsOf(policy);
+  const observed = new Set(status?.observations.map(pathKey));
+  const learned = status === undefined ? [] : listLearned(workload, { metadata, spec, status });
+  const known = learned.filter(({ exec }) => exec.loadedAs === 'Library' || observed.has(pathKey(exec)));
+  const seen = new Set(known.map(({ exec }) => pathKey(exec)));
+  const listed = containersOf(pod.spec)
+    .keys()
+    .flatMap((container) => listForeignFiles(workload, pod, container, policy))
+    .filter((exec) => !seen.has(pathKey(exec)))
+    .map((exec) => toLearned(workload, exec));
+  return [...known, ...listed].map((each) => ({ ...each, proposal: undefined, promotedTo: metadata.name }));
+}
+
+/** Returns the files that a policy lists for a container, and that are not from the image. Patterns name no file. */
+function listForeignFiles(
+  workload: Workload,
+  pod: Pod,
+  container: string,
+  { spec }: WorkloadPolicy,
+): PlacedExec[] {
+  const rules = spec.rulesByContainer.get(container)?.executables;
+  if (rules === undefined) return [];
+  const drifting: readonly string[] = entriesOf(rules, 'allowedDrift');
+  const libraries: readonly string[] = entriesOf(rules, 'allowedLibraries');
+  return [...new Set([...rules.allowed, ...drifting, ...libraries])].flatMap(
+    (executablePath): PlacedExec | [] => {
+      if (executablePath.includes('*')) return [];
+      const isLibrary = libraries.includes(executablePath);
+      const loadedAs = isLibrary ? 'Library' : 'Program';
+      const exec = { ...toStart(workload, pod, container), executablePath, loadedAs } as const;
+      const mount = mountOf(pod.spec, container, executablePath);
+      if (mount === undefined)
+        return isLibrary || drifting.includes(executablePath) ? { ...exec, fileState: 'Created' } : [];
+      const onVolume = { ...exec, fileState: 'Volume', readOnlyVolume: mount.isReadOnly } as const;
+      return withFilling(onVolume, findInitFilling(pod.spec, mount));
+    },
+  );
 }
 
 function toPaths(path: string): ExecutablePath[] {
@@ -113,8 +237,8 @@ function toStart(workload: Workload, pod: Pod, container: string) {
   return { ...placeOf(workload, pod, container), caller: FIRST_PROGRAM };
 }
 
-function listDeclared(workload: Workload, pod: Pod): KnownExec[] {
-  const known: KnownExec[] = [];
+function listDeclared(workload: Workload, pod: Pod) {
+  const known: (KnownExec & { source: 'spec' | 'host' })[] = [];
   for (const { container, fromVolumes, usesHostFiles } of findSpecStarts(pod.spec)) {
     for (const { path, loadedAs, mount } of fromVolumes) {
       const filling = findInitFilling(pod.spec, mount);
@@ -139,11 +263,10 @@ function withFilling(exec: PlacedExec, filling: InitFilling | undefined): Placed
   return filling?.kind === 'left' ? { ...exec, initFile: 'Left' } : exec;
 }
 
-/** Returns the files in the workload's proposal, followed by the shells and wrappers that its programs have started. */
-function listLearned(workload: Workload): KnownExec[] {
-  const { proposal } = workload;
+/** Returns the files in a proposal, followed by the shells and wrappers that its programs have started. */
+function listLearned(workload: Workload, proposal: WorkloadPolicyProposal): LearnedExec[] {
   const pod = workload.allPods[0] ?? workload.template;
-  if (proposal === undefined || pod === undefined) return [];
+  if (pod === undefined) return [];
   const observations = new Map(proposal.status?.observations.map((each) => [pathKey(each), each]));
   const execs: PlacedExec[] = [];
   for (const { calls: _calls, ...learned } of execsOfProposal(proposal)) {
@@ -153,7 +276,8 @@ function listLearned(workload: Workload): KnownExec[] {
     const isUndated = fileState === 'Volume' && initFile === undefined;
     const mount = isUndated ? mountOf(pod.spec, containerName, executablePath) : undefined;
     if (mount !== undefined) exec = withFilling(exec, findInitFilling(pod.spec, mount));
-    const origins = observations.get(pathKey(exec))?.origins ?? [];
+    const { origins = [], firstSeen } = observations.get(pathKey(exec)) ?? {};
+    if (firstSeen !== undefined) exec = { ...exec, firstSeen };
     if (origins.length > 0 && origins.every((each) => each === 'exec' || each === 'probe'))
       exec = { ...exec, origin: origins.includes('probe') ? 'probe' : 'exec' };
     execs.push(exec);
@@ -162,13 +286,26 @@ function listLearned(workload: Workload): KnownExec[] {
     for (const start of findLearnedStarts(proposal, container, pod.spec))
       execs.push({ ...start, ...placeOf(workload, pod, container) });
 
-  const acknowledged = new Set(
-    workload.violations.filter((each) => each.isAcknowledged).map(({ record }) => pathKey(record)),
+  const [current = pod] = workload.specs;
+  const firstPrograms = new Set(
+    proposal.spec.rulesByContainer
+      .keys()
+      .flatMap((container) => listFirstPrograms(current, container, proposal.status?.observations ?? []))
+      .map(pathKey),
   );
   return execs.map((exec) => ({
-    source: 'learning',
-    exec,
+    ...toLearned(workload, exec),
     proposal: proposal.metadata.name,
-    isAcknowledged: acknowledged.has(pathKey(exec)),
+    isFirstProgram: exec.caller === FIRST_PROGRAM && firstPrograms.has(pathKey(exec)),
   }));
 }
+
+function toLearned(workload: Workload, exec: PlacedExec): LearnedExec {
+  const isAcknowledged = acknowledgedFilesOf(workload).has(pathKey(exec));
+  return { source: 'learning', exec, proposal: undefined, isAcknowledged };
+}
+
+const acknowledgedFilesOf = oncePerObject(
+  ({ violations }: Workload) =>
+    new Set(violations.filter((each) => each.isAcknowledged).map(({ record }) => pathKey(record))),
+);

@@ -32,7 +32,7 @@ import {
   toAbsentTraces,
   type WorkloadTraces,
 } from './observed-workloads.ts';
-import { type Denial, forecast } from './forecast.ts';
+import { type Denial, forecast, endangersNode } from './forecast.ts';
 import { subjectsOf, toHistory } from './workload-history.ts';
 import type { Namespace } from '../model/namespace.ts';
 
@@ -137,9 +137,11 @@ class NamespaceEvidence {
     this.#change = {
       rulesSinceMs: witness === undefined ? Infinity : Math.max(rulesSinceMs, rulesSinceOf(witness)),
       gaps: new EvidenceGaps(witness?.status, policy.spec, witness?.spec),
-      showsIntruder: ({ source, exec }) =>
-        (source === 'violation' && isSuspectedAttack(exec, evidence)) ||
-        (source === 'learning' && isSuspectedAttack({ ...exec, isLearned: true }, evidence)),
+      // What the workload's own policy allows was reviewed before the promotion, so it is no sign of an attack.
+      showsIntruder: (each) =>
+        each.source === 'learning'
+          ? each.promotedTo === undefined && isSuspectedAttack({ ...each.exec, isLearned: true }, evidence)
+          : each.source === 'violation' && isSuspectedAttack(each.exec, evidence),
       leastObservedMs,
       nowMs: clusterNowMs(),
     };
@@ -150,11 +152,12 @@ class NamespaceEvidence {
     });
     const { denials = forecast(facts, { after: [policy] }) } = question;
     // A user who declares a violation harmless accepts that protect mode denies its exec. A container cannot start
-    // without its entrypoint, though.
-    const isAccepted = ({ source, role, exec }: Denial): boolean =>
-      (source === 'violation' || source === 'learning') &&
-      role !== 'entrypoint' &&
-      isDeclaredHarmless(exec, evidence);
+    // without its entrypoint, though, and the review would refuse the whole run for a privileged DaemonSet.
+    const isAccepted = (each: Denial): boolean =>
+      (each.source === 'violation' || each.source === 'learning') &&
+      each.role !== 'entrypoint' &&
+      !endangersNode(each) &&
+      isDeclaredHarmless(each.exec, evidence);
     this.#denials = Map.groupBy(
       denials.filter((each) => !isAccepted(each)),
       ({ workload }) => workload.key,

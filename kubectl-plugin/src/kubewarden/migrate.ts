@@ -4,11 +4,13 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { POLICIES } from '../cluster/objects.ts';
+import { POLICIES, policyOf } from '../cluster/objects.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { CONTINUE, saying } from '../plans/plan.ts';
 import { type Migration, planMigration, policyKey, readFacts, titleOfObject } from './migration-plan.ts';
 import { OLD_GROUP } from './old-group.ts';
+import type { BindingChange, Changes, PolicyChange } from '../plans/changes.ts';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 
 const DONE = { create: 'Created', merge: 'Merged', relabel: 'Relabeled' } as const;
 
@@ -44,6 +46,7 @@ export const migrate = createWriteCommand(ROLLING, async ({ connect }, _operands
     notes: steps.flatMap((step) =>
       step.action === 'skip' ? { warning: `skipping ${titleOfObject(step.object)}: ${step.reason}` } : [],
     ),
+    changes: toChanges(connection.reader, changes),
     question: changes.length > 0 ? [...preview, ...CONTINUE] : undefined,
     parts: changes.map((each) => async () => {
       const report = {
@@ -55,3 +58,17 @@ export const migrate = createWriteCommand(ROLLING, async ({ connect }, _operands
     exitCode: changes.length < steps.length ? EXIT_FINDING : EXIT_OK,
   };
 });
+
+function toChanges(reader: ApiClient, migrations: readonly Migration[]): Changes {
+  const policies: PolicyChange[] = [];
+  const bindings: BindingChange[] = [];
+  for (const { action, object, policy } of migrations) {
+    const {
+      kind = '',
+      metadata: { namespace = '', name },
+    } = object;
+    if (action === 'relabel') bindings.push({ namespace, workload: { kind, name }, policy });
+    else if (kind === POLICIES.kind) policies.push({ before: undefined, after: policyOf(object) });
+  }
+  return { reader, policies, bindings };
+}

@@ -47,6 +47,13 @@ export function findSpecStarts(podSpec: unknown): readonly ContainerStarts[] {
   });
 }
 
+/** Returns the first word of a container's `command`, as an absolute path where the pod spec determines one. */
+export function findCommand(podSpec: unknown, container: string): string | undefined {
+  const spec = unchecked<V1Container>(containersOf(podSpec).get(container));
+  const [name] = listOf(spec.command).map(textOf);
+  return name === undefined ? undefined : (toAbsolute(name, spec) ?? name);
+}
+
 /**
  * Returns whether a container mounts the node's root or /proc, and has the word `chroot` in its command or arguments.
  */

@@ -125,6 +125,14 @@ export class Workload {
     return isProductPod({ namespace: this.namespace, labels }, this.#surroundings.agents.productNamespaces);
   }
 
+  /** Whether nodes may depend on the workload, as they do on a network or storage plugin. */
+  get isPrivilegedDaemonSet(): boolean {
+    if (this.ref.kind !== 'DaemonSet') return false;
+    const spec = this.specs[0]?.spec;
+    const containers = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
+    return containers.some(({ securityContext }) => securityContext?.privileged === true);
+  }
+
   /** Whether the workload keeps its name, or its next run or version gets another. */
   get naming(): Naming {
     this.#naming ??= namingOf(

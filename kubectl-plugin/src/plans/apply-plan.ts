@@ -1,5 +1,5 @@
-// Carries out a Plan: prints its preview, asks for confirmation, and runs its writes and waits. This is the only module
-// that reads `--dry-run`, `--yes` and `--timeout`.
+// Carries out a Plan: has its changes reviewed, prints its preview, asks for confirmation, and runs its writes and waits.
+// This is the only module that reads `--dry-run`, `--yes` and `--timeout`.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { prose, toKey } from '../base/prose.ts';
@@ -14,6 +14,9 @@ import { confirm, isWarning, type Note, printLine, type Terminal, writeNote } fr
 import type { CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { withGitWarnings } from '../cluster/git-managers.ts';
 import { type Batch, type Plan, type PlanStep, type Wait, REQUESTED, SKIPPED } from './plan.ts';
+import type { Overrides } from './checks/refusals.ts';
+import { type Review, reviewChanges } from './checks/review-changes.ts';
+import { readAccepted } from './refusal.ts';
 
 /** How long a command waits for its change before it prints progress. */
 const QUIET_MS = 2_000;
@@ -31,6 +34,8 @@ export interface WriteDefaults {
   readonly waits: boolean;
   /** The longest time for each single wait of the command, such as `5m`. */
   readonly timeout: string;
+  /** Set if `--yes` also overrides the refusals of the review. */
+  readonly yesOverrides?: boolean;
 }
 
 export const PROTECTING: WriteDefaults = { asks: 'onTerminal', waits: true, timeout: '5m' };
@@ -39,12 +44,14 @@ export const PROTECTING: WriteDefaults = { asks: 'onTerminal', waits: true, time
  * confirmation and there is no terminal to ask on, it fails unless the user has given `--yes`.
  */
 export const ROLLING: WriteDefaults = { ...PROTECTING, asks: 'always' };
-export const PROMOTING: WriteDefaults = { ...PROTECTING, timeout: '30s' };
+export const PROMOTING: WriteDefaults = { ...PROTECTING, timeout: '30s', yesOverrides: true };
 export const EDITING: WriteDefaults = { asks: 'onTerminal', waits: false, timeout: '1m' };
 
-export interface ApplyOptions extends WriteDefaults {
+export interface ApplyOptions extends WriteDefaults, Overrides {
   /** The value of `--dry-run`. `client` sends no write, and with `server` the API server only validates writes. */
   readonly dryRun: 'none' | 'client' | 'server';
+  /** Set if a refusal of the review also fails a dry run. */
+  readonly refusesDryRun?: boolean;
 }
 
 /**
@@ -61,6 +68,8 @@ export function createWriteCommand(
       throw new UsageError('invalid --dry-run, expected "none", "client" or "server"');
     const timeout = options.text('timeout') ?? defaults.timeout;
     parseTimeout(timeout, '--timeout');
+    const accepted = readAccepted(options);
+    const yes = isConfirmed(options) ? 'given' : 'missing';
     const connect = async () => {
       const connection = await context.connect();
       const client = dryRun === 'none' ? connection.client : withDryRun(connection.client);
@@ -69,6 +78,8 @@ export function createWriteCommand(
     return await applyPlan(context.terminal, await makePlan({ ...context, connect }, operands, options), {
       dryRun,
       timeout,
+      accepted,
+      yes: defaults.yesOverrides === true ? yes : undefined,
       asks: isConfirmed(options) ? 'never' : defaults.asks,
       waits: options.flag('wait') || (defaults.waits && !options.flag('no-wait')),
     });
@@ -88,11 +99,12 @@ function withDryRun(client: ApiClient): ApiClient {
 /**
  * Carries out a plan: prints its preview, asks for confirmation, writes the changes and waits for their effect. For
  * `--dry-run=server`, the plan must have been made with a client that marks every write as a dry run.
+ * @throws RefusalError if the review refuses the plan's changes
  * @throws PluginError if the user declines, or a step fails
  */
 export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOptions): Promise<ExitCode> {
   const isReal = options.dryRun === 'none';
-  if (isReal && plan.harm) throw plan.harm;
+  const { warnings, refusal } = await reviewPlan(plan, options);
   if (isReal && plan.refusal)
     return await applyPlan(terminal, { ...plan.refusal, notes: plan.notes ?? [] }, options);
   const asks = isReal ? options.asks : 'never';
@@ -100,12 +112,12 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
   if (typeof plan.summary === 'string') terminal.write(plan.summary);
   else if (typeof plan.summary === 'function') plan.summary(terminal);
   else print(terminal, plan.summary);
-  note(terminal, plan.notes);
-  if (plan.decide)
-    return await applyPlan(terminal, { harm: plan.harm, ...(await plan.decide(terminal, mayAsk)) }, options);
+  printNotes(terminal, plan.notes);
+  if (plan.decide) return await applyPlan(terminal, await plan.decide(terminal, mayAsk), options);
+  printNotes(terminal, [...warnings, ...(plan.afterReview ?? [])]);
   const needsAnswer = asks === 'always' || (asks === 'onTerminal' && plan.losesData === true);
   if (plan.question && (mayAsk || needsAnswer)) {
-    note(terminal, plan.question.slice(0, -1));
+    printNotes(terminal, plan.question.slice(0, -1));
     if (!mayAsk)
       throw new PluginError(
         'confirmation requires a terminal',
@@ -130,19 +142,31 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
     terminal.note(`${failures} of ${parts.length} changes failed.`);
     return EXIT_ERROR;
   }
-  if (isReal) note(terminal, plan.next);
-  note(terminal, plan.closingNotes);
-  if (plan.harm) {
-    const [, ...details] = reportError(plan.harm).lines;
-    note(terminal, [
-      { warning: prose`without --dry-run, this command fails: ${plan.harm.problem}`, details },
+  if (isReal) printNotes(terminal, plan.next);
+  printNotes(terminal, plan.closingNotes);
+  if (refusal) {
+    const [, ...details] = reportError(refusal).lines;
+    printNotes(terminal, [
+      { warning: prose`without --dry-run, this command fails: ${refusal.problem}`, details },
     ]);
   }
   const shortfall = await plan.findShortfall?.();
   if (shortfall === undefined) return exitCode;
   const { problem, details } = shortfall;
-  note(terminal, isReal ? [prose`error: ${problem}`, ...details] : [{ warning: problem, details }]);
+  printNotes(terminal, isReal ? [prose`error: ${problem}`, ...details] : [{ warning: problem, details }]);
   return isReal && exitCode === EXIT_OK ? (shortfall.exitCode ?? EXIT_ERROR) : exitCode;
+}
+
+/** Reviews the changes of a plan, and throws the refusal unless a dry run is to report it. */
+async function reviewPlan({ changes, decide, notes = [] }: Plan, options: ApplyOptions): Promise<Review> {
+  const refuses = options.dryRun === 'none' || (options.refusesDryRun ?? changes?.failsPreview) === true;
+  // The plan that `decide` returns is reviewed too, and the warnings are printed then.
+  if (changes === undefined || (decide !== undefined && !refuses))
+    return { warnings: [], refusal: undefined };
+  const { warnings, refusal } = await reviewChanges(changes, options);
+  if (refusal !== undefined && refuses) throw refusal;
+  const printed = new Set(notes.filter(isWarning).map(({ warning }) => toKey(warning)));
+  return { warnings: warnings.filter(({ warning }) => !printed.has(toKey(warning))), refusal };
 }
 
 async function takeSteps(
@@ -206,11 +230,11 @@ async function wait(terminal: Terminal, { check }: Wait, timeout: string): Promi
   let shown = '';
   const done = await poll(parseTimeout(timeout, '--timeout'), async (attempt) => {
     const progress = await check(attempt);
-    if ('done' in progress || attempt.isLast) note(terminal, progress.notes);
+    if ('done' in progress || attempt.isLast) printNotes(terminal, progress.notes);
     if ('done' in progress) return progress.done;
     if (toKey(progress.pending) !== shown && (attempt.isLast || attempt.waitedMs >= QUIET_MS)) {
       shown = toKey(progress.pending);
-      note(terminal, [prose`Waiting: ${progress.pending}.`]);
+      printNotes(terminal, [prose`Waiting: ${progress.pending}.`]);
     }
     if (attempt.isLast) throw progress.timeout;
     return undefined;
@@ -222,7 +246,8 @@ function print(terminal: Terminal, lines: readonly Line[] = []): void {
   for (const line of lines) printLine(terminal, escapeLine(line));
 }
 
-function note(terminal: Terminal, notes: readonly Note[] = []): void {
+/** Prints notes to standard error, with their unprintable characters escaped. */
+export function printNotes(terminal: Terminal, notes: readonly Note[] = []): void {
   for (const each of notes) writeNote(terminal, escapeNote(each));
 }
 

@@ -7,6 +7,7 @@ import type { PluginError } from '../base/plugin-error.ts';
 import { isProse, type Prose, toKey } from '../base/prose.ts';
 import type { Attempt } from '../base/poll.ts';
 import type { Note, Terminal, Warning } from '../base/terminal.ts';
+import type { Changes } from './changes.ts';
 
 /**
  * Describes what a command, or an action in the browser page, will print, ask, write and wait for. Making a plan
@@ -29,10 +30,14 @@ export interface Plan {
    */
   readonly refusal?: Plan | undefined;
   /**
-   * The reason why the change is known to be harmful. If it is set, the command changes nothing, and fails with this
-   * error. A dry run shows the usual preview, and ends with the error as a warning.
+   * The policies and bindings that the steps write. They are reviewed first, and the review's warnings follow `notes`.
+   * If the review refuses them, the command changes nothing and fails, and a dry run ends with the refusal as a warning.
+   * A plan with `decide` declares the changes that it makes if the user accepts nothing, so that a refusal comes before
+   * the question.
    */
-  readonly harm?: PluginError | undefined;
+  readonly changes?: Changes | undefined;
+  /** Lines for standard error that follow the warnings of the review. */
+  readonly afterReview?: readonly Note[];
   /**
    * The question that asks the user to confirm the change. The last string is the question itself, and the strings
    * before it are an explanation that is printed only when confirmation is needed.

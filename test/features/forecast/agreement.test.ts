@@ -1,5 +1,5 @@
-// All commands and page actions that make the same write name the same denials, and the kernel then denies them. The
-// test reads only what users see, so it does not depend on how the plugin computes its warnings.
+// All commands and page actions that make the same write give the same warnings and the same refusal, and the kernel then
+// denies what they name. The test reads only what users see, so it does not depend on how the plugin computes that.
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,22 +11,34 @@ import type { MemoryCluster } from '../../harness/memory-cluster/cluster.ts';
 import { pass } from '../rounds/scene.ts';
 import { listSeeds } from '../seeds.ts';
 import { drawCluster, type DrawnCluster, type DrawnExec } from './drawn-cluster.ts';
+import { uncheckedPolicy } from '../../../kubectl-plugin/src/base/kube-types.ts';
 
 /** What a command or a page action says before the write. */
 interface Preview {
   readonly origin: string;
-  /** Each warning with its indented lines. */
+  /** Each warning with its indented lines, as one line. */
   readonly warnings: readonly string[];
-  /** The error with which the write is refused, if it is. */
+  /** The problem for which the write is refused, if it is. */
   readonly refusal: string | undefined;
 }
 
-const REFUSAL = 'without --dry-run, this command fails';
-const DOUBT = /^.*it is not known whether/;
+const REFUSAL =
+  /^(?:protect mode would deny (?:an entrypoint|programs of)|learning did not see|the rules cannot be enforced)/;
+/** The warnings about the effect of the write. A command may print further ones, such as that a workload is not ready. */
+const EFFECT = /will deny the (?:following|entrypoint)|may deny|refuses to start its pods|no first start/;
+const DOUBT = /^(?:it is not known whether|protect mode may deny)/;
+const LEAD =
+  /^(?:warning: |error: )?(?:without --dry-run, this command fails: |after you apply these files, )?/;
 
-function toPreview(origin: string, stderr: string): Preview {
-  const warnings = stderr.match(/^warning: .*(?:\n .*)*/gm) ?? [];
-  return { origin, warnings, refusal: warnings.find((each) => each.includes(REFUSAL)) };
+function toPreview(origin: string, printed: readonly string[]): Preview {
+  const texts = printed.map((each) => each.replace(LEAD, ''));
+  const refusal = texts.find((each) => REFUSAL.test(each))?.split('\n')[0];
+  const warnings = texts.filter((each) => !REFUSAL.test(each) && EFFECT.test(each));
+  return { origin, warnings: warnings.map((each) => each.replaceAll(/\s+/g, ' ')), refusal };
+}
+
+function listWarnings(stderr: string): string[] {
+  return stderr.match(/^warning: .*(?:\n .*)*/gm) ?? [];
 }
 
 async function previewAll({ cluster, write }: DrawnCluster): Promise<Preview[]> {
@@ -34,22 +46,25 @@ async function previewAll({ cluster, write }: DrawnCluster): Promise<Preview[]> 
   for (const line of write.lines) {
     const { code, stderr } = await cluster.tryRun(`${line} --dry-run`);
     expect(code, stderr).toBe(0);
-    previews.push(toPreview(line, stderr));
+    previews.push(toPreview(line, listWarnings(stderr)));
   }
   if (write.file !== undefined) {
     await using directory = await mkdtempDisposable(join(tmpdir(), 'policies-'));
     const path = join(directory.path, 'policy.json');
     await writeFile(path, JSON.stringify(write.file));
-    previews.push(toPreview('policy diff', (await cluster.tryRun(`policy diff -A -f ${path}`)).stderr));
+    previews.push(
+      toPreview('policy diff', listWarnings((await cluster.tryRun(`policy diff -A -f ${path}`)).stderr)),
+    );
   }
   for (const action of write.actions) {
     const target = { client: cluster.api.client, signal: new AbortController().signal };
     const { warnings, error } = await cluster.finish(runAction(target, action, { kind: 'preview' }));
-    previews.push({
-      origin: `page: ${action.kind}`,
-      warnings: warnings.map((lines) => lines.join('\n')),
-      refusal: error.length > 0 ? error.join('\n') : undefined,
-    });
+    const preview = toPreview(
+      `page: ${action.kind}`,
+      [...warnings, error].map((lines) => lines.join('\n')),
+    );
+    expect(error.length > 0, error.join('\n')).toBe(preview.refusal !== undefined);
+    previews.push(preview);
   }
   return previews;
 }
@@ -58,10 +73,12 @@ function findNamed(execs: readonly DrawnExec[], texts: readonly string[]): strin
   return execs.map(({ name }) => name).filter((name) => texts.some((text) => text.includes(name)));
 }
 
-/** Returns the execs that a violation, a proposal or a pod spec shows. */
+/** Returns the execs that a violation, a proposal, a promoted policy or a pod spec shows. */
 function listKnown(cluster: MemoryCluster, execs: readonly DrawnExec[]): DrawnExec[] {
   const stored = JSON.stringify([
-    cluster.api.list(collectionPath(POLICIES)).map((policy) => policy['status']),
+    cluster.api
+      .list(collectionPath(POLICIES))
+      .map((policy) => [policy['status'], uncheckedPolicy(policy).spec?.rulesByContainer]),
     cluster.api.list(collectionPath(PROPOSALS)),
     cluster.pods().map(({ object }) => object.spec),
   ]);
@@ -74,33 +91,45 @@ function listDenied(execs: readonly DrawnExec[]): string[] {
     .map(({ name }) => name);
 }
 
-it.each(listSeeds(12))('cluster %i: every way to a write names what the kernel then denies', async (seed) => {
-  const drawn = await drawCluster(seed);
-  const { cluster, execs, write } = drawn;
-  const [first = expect.fail(), ...others] = await previewAll(drawn);
-  const named = findNamed(execs, first.warnings);
-  const certain = findNamed(
-    execs,
-    first.warnings.filter((each) => !DOUBT.test(each)),
-  );
-  for (const { origin, warnings, refusal } of others) {
-    const context = [first.origin, ...first.warnings, origin, ...warnings, refusal].join('\n');
-    // `policy diff` writes nothing, so it refuses nothing. After a refusal, the page shows only that error.
-    const isRefusedOnPage = origin.startsWith('page') && refusal !== undefined;
-    if (!isRefusedOnPage) expect(findNamed(execs, warnings), context).toEqual(named);
-    if (origin !== 'policy diff')
-      expect(findNamed(execs, [refusal ?? '']), context).toEqual(findNamed(execs, [first.refusal ?? '']));
-  }
+it.each(listSeeds(12))(
+  'cluster %i: every way to a write gives the same answer, and the kernel agrees',
+  async (seed) => {
+    const drawn = await drawCluster(seed);
+    const { cluster, execs, write } = drawn;
+    const [first = expect.fail(), ...others] = await previewAll(drawn);
+    for (const { origin, warnings, refusal } of others) {
+      // `policy diff` writes nothing, so it only reports the refusal. After a refusal, the page shows only that error.
+      expect(refusal, `${first.origin} and ${origin}`).toBe(first.refusal);
+      if (!origin.startsWith('page') || refusal === undefined)
+        expect(warnings, `${first.origin} and ${origin}`).toEqual(first.warnings);
+    }
 
-  const known = listKnown(cluster, execs);
-  const deniedBefore = listDenied(execs);
-  const line = write.lines.at(-1) ?? '';
-  const insistence = line.startsWith('protect') ? '--enforce-entrypoints shop' : '--yes';
-  await cluster.run(`${line} ${first.refusal === undefined ? '' : insistence}`);
-  await cluster.untilQuiet();
-  const unnamed = listDenied(known).filter((name) => !deniedBefore.includes(name) && !named.includes(name));
-  expect(unnamed, first.warnings.join('\n')).toEqual([]);
-  // A warning also names the execs that only a temporary exception still allows.
-  if (certain.some((name) => !listDenied(execs).includes(name))) await pass(cluster, '61m');
-  expect(listDenied(execs), first.warnings.join('\n')).toEqual(expect.arrayContaining(certain));
-});
+    const named = findNamed(execs, first.warnings);
+    const certain = findNamed(
+      execs,
+      first.warnings.filter((each) => !DOUBT.test(each)),
+    );
+    const known = listKnown(cluster, execs);
+    const deniedBefore = listDenied(execs);
+    const line = write.lines.at(-1) ?? '';
+    if (first.refusal === undefined) await cluster.run(line);
+    else {
+      await expect(cluster.run(line)).rejects.toThrow(first.refusal);
+      await cluster.run(`${line} --enforce-entrypoints shop --enforce-privileged shop`);
+    }
+    await cluster.untilQuiet();
+    const context = [line, ...first.warnings, first.refusal].join('\n');
+    const unnamed = listDenied(known).filter((name) => !deniedBefore.includes(name) && !named.includes(name));
+    expect(unnamed, context).toEqual([]);
+    // A warning also names the execs that only a temporary exception still allows.
+    if (certain.some((name) => !listDenied(execs).includes(name))) await pass(cluster, '61m');
+    expect(listDenied(execs), context).toEqual(expect.arrayContaining(certain));
+
+    const harmful = listDenied(execs.filter(({ denial }) => denial === 'harm')).filter(
+      (name) => !deniedBefore.includes(name),
+    );
+    if (write.isPause === true || (drawn.isEvidenceComplete && harmful.length === 0))
+      expect(first.refusal, context).toBeUndefined();
+    else if (harmful.some((name) => certain.includes(name))) expect(first.refusal, context).toBeDefined();
+  },
+);

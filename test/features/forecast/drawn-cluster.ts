@@ -1,11 +1,11 @@
 // Draws a cluster whose workloads have run various programs, and a write that begins to deny some of them. Each exec
 // has a path or a shell command of its own, so that a test can find it in any output.
-import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { type ListedException, listExceptions } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { expect } from 'vitest';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { objectPath, collectionPath } from '@runtime-enforcer/kube/resource-path';
 import { anyPolicyOf, CLUSTER_POLICIES, POLICIES } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import type { Action } from '../../../kubectl-plugin/src/ui/server/actions.ts';
 import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
@@ -19,6 +19,11 @@ export interface DrawnExec {
   readonly workload: MemoryWorkload;
   readonly path: string;
   readonly facts: Exec;
+  /**
+   * What a denial of the exec means. `harm` stops a container, or may break a privileged DaemonSet. An `excused` exec
+   * would be such a harm, but it was acknowledged and has not been repeated, or it was forbidden before a pause.
+   */
+  denial: 'harm' | 'excused' | 'warning';
 }
 
 /** The ways to make one write. */
@@ -27,16 +32,20 @@ export interface DrawnWrite {
   readonly actions: readonly Action[];
   /** The policy as a file with the change, for `policy diff`. */
   readonly file?: object;
+  /** Set if the write ends a temporary monitor mode. */
+  readonly isPause?: boolean;
 }
 
 export interface DrawnCluster {
   readonly cluster: MemoryCluster;
   readonly execs: readonly DrawnExec[];
   readonly write: DrawnWrite;
+  /** Whether every workload has started under the rules that the write enforces, and none of its violations is hidden. */
+  readonly isEvidenceComplete: boolean;
 }
 
 const POLICY = 'only-images';
-const KINDS = ['Deployment', 'StatefulSet', 'DaemonSet'] as const;
+const KINDS = ['Deployment', 'StatefulSet', 'DaemonSet', 'DaemonSet'] as const;
 const ON_VOLUME = { fileState: 'Volume' } as const;
 const FILES: readonly (readonly [directory: string, facts: Exec])[] = [
   ['/usr/bin', {}],
@@ -55,12 +64,18 @@ export async function drawCluster(seed: number): Promise<DrawnCluster> {
   return await new Drawing(cluster, random).draw();
 }
 
+function toProtectingFile({ status: _status, ...stored }: KubeObject): object {
+  return { ...stored, spec: { ...(stored['spec'] as object), mode: 'protect' } };
+}
+
 class Drawing {
   readonly #cluster: MemoryCluster;
   readonly #random: SeededRandom;
   readonly #isOfCluster: boolean;
   readonly #workloads: MemoryWorkload[] = [];
   readonly #execs: DrawnExec[] = [];
+  readonly #privileged = new Set<MemoryWorkload>();
+  #isEvidenceComplete = false;
 
   constructor(cluster: MemoryCluster, random: SeededRandom) {
     this.#cluster = cluster;
@@ -84,9 +99,15 @@ class Drawing {
         spec,
       });
     }
-    await this.#deploy('web', hasOwnPolicy ? 'own' : undefined);
+    const web = await this.#deploy('web', hasOwnPolicy ? 'own' : undefined);
     if (random.fraction() < 0.7) await this.#deploy('cart', undefined);
+    // The kernel sees no exec of a sandboxed pod, so this workload runs none of the drawn programs.
+    if (random.fraction() < 0.25)
+      await cluster.deploy('sandbox', { runtimeClassName: 'gvisor', ...(hasOwnPolicy && { policy: 'own' }) });
     await this.#work();
+    if (!hasOwnPolicy && random.fraction() < 0.4)
+      await cluster.tryRun(`protect ${web.kind}/web --yes --ignore-gaps`);
+    const own = web.pod.object.metadata.labels?.[POLICY_LABEL];
 
     const protect = `protect ${this.#scope} ${random.pick(['', '--restrict'])}`;
     await cluster.run(this.#isOfCluster ? `${protect} --deny /opt/**` : protect);
@@ -94,44 +115,89 @@ class Drawing {
     const everywhere = this.#isOfCluster ? '-A' : '';
     if (random.fraction() < 0.7)
       await cluster.run(`policy set ${POLICY} '*' violationArguments=Record ${everywhere} --wait`);
+    await cluster.advance('2s');
     if (random.fraction() < 0.5) await random.pick(this.#workloads).rollOut();
     await this.#work();
-    if (random.fraction() < 0.3) await cluster.tryRun(`policy ack ${POLICY} --all --reason seen --wait`);
-    if (random.fraction() < 0.3)
+    if (random.fraction() < 0.6) await this.#acknowledge();
+    if (random.fraction() < 0.2) {
       await cluster.run(`policy allow ${POLICY} app /data/** --for 1h ${this.#pickWorkload()}`);
+      this.#isEvidenceComplete = false;
+    }
 
     const write = await random.pick([
-      () => this.#prepareSwitch(),
-      () => this.#prepareSwitch(),
+      () => this.#prepareSwitch('first'),
+      () => this.#prepareSwitch('first'),
+      () => this.#prepareSwitch('afterPause'),
+      () => (own === undefined ? this.#prepareSwitch('afterPause') : this.#prepareOwnSwitch(own)),
       () => this.#prepareEnd('exception'),
       () => this.#prepareEnd('temporary'),
       () => this.#prepareRemoval(),
     ])();
     await cluster.untilQuiet();
-    return { cluster, execs: this.#execs, write };
+    return { cluster, execs: this.#execs, write, isEvidenceComplete: this.#isEvidenceComplete };
   }
 
-  async #deploy(name: string, policy: string | undefined): Promise<void> {
+  async #deploy(name: string, policy: string | undefined): Promise<MemoryWorkload> {
     const random = this.#random;
-    const entrypoint = `${random.pick(['/app', '/app', '/opt'])}/${name}-start`;
+    const kind = random.pick(KINDS);
+    const privileged = kind === 'DaemonSet' && random.fraction() < 0.8;
+    const entrypoint = `${random.pick(['/app', '/app', '/app', '/app', '/opt', '/data'])}/${name}-start`;
     const probe = random.fraction() < 0.3 ? `/data/${name}-probe` : undefined;
+    const hook = random.fraction() < 0.3 ? `${random.pick(['/usr/bin', '/opt'])}/${name}-stop` : undefined;
     const container = {
       name: 'app',
       image: `${name}:1`,
       command: [entrypoint],
+      securityContext: { privileged },
       volumeMounts: [{ name: 'data', mountPath: '/data' }],
       ...(probe && { livenessProbe: { exec: { command: [probe] } } }),
+      ...(hook && { lifecycle: { preStop: { exec: { command: [hook] } } } }),
     };
     const workload = await this.#cluster.deploy(name, {
-      kind: random.pick(KINDS),
+      kind,
       ...(policy && { policy }),
       containers: [container],
       podSpec: { volumes: [{ name: 'data', emptyDir: {} }] },
     });
     this.#workloads.push(workload);
-    this.#execs.push({ name: entrypoint, workload, path: entrypoint, facts: { caller: FIRST_PROGRAM } });
-    if (probe !== undefined)
-      this.#execs.push({ name: probe, workload, path: probe, facts: { ...ON_VOLUME, caller: RUNTIME } });
+    if (privileged) this.#privileged.add(workload);
+    const declare = (path: string, caller: string, denial: DrawnExec['denial']): void => {
+      const facts = path.startsWith('/data/') ? { ...ON_VOLUME, caller } : { caller };
+      this.#execs.push({ name: path, workload, path, facts, denial });
+    };
+    declare(entrypoint, FIRST_PROGRAM, 'harm');
+    if (probe !== undefined) declare(probe, RUNTIME, privileged ? 'harm' : 'warning');
+    // The hook has never run, and its name could be a symbolic link.
+    if (hook !== undefined) declare(hook, RUNTIME, 'warning');
+    return workload;
+  }
+
+  /** Acknowledges all violations, and then replaces the pods of some workloads, with or without a new image. */
+  async #acknowledge(): Promise<void> {
+    const [cluster, random] = [this.#cluster, this.#random];
+    const reported = this.#listReportedTasks();
+    await cluster.tryRun('policy ack --all --reason seen --yes --wait');
+    await cluster.advance('2s');
+    const replaced = this.#workloads.filter(() => random.fraction() < 0.85);
+    for (const workload of replaced) {
+      const containers = workload.pod.object.spec.containers.map((each) => ({
+        ...each,
+        image: `${workload.name}:2`,
+      }));
+      if (random.fraction() < 0.5) await workload.changeTemplate({ spec: { containers } });
+      else await workload.rollOut();
+    }
+    await cluster.untilQuiet();
+    for (const exec of reported)
+      if (exec.denial === 'harm' && replaced.includes(exec.workload)) exec.denial = 'excused';
+    this.#isEvidenceComplete = replaced.length === this.#workloads.length;
+  }
+
+  #listReportedTasks(): DrawnExec[] {
+    const statuses = JSON.stringify(
+      this.#cluster.api.list(collectionPath(POLICIES)).map((each) => each['status']),
+    );
+    return this.#execs.filter(({ name }) => name.startsWith('task') && statuses.includes(name));
   }
 
   /** Lets each workload run some programs that it has not run before. */
@@ -142,7 +208,8 @@ class Drawing {
         const [directory, file] = this.#random.pick(FILES);
         const [path, facts] = this.#random.fraction() < 0.25 ? shell(name) : [`${directory}/${name}`, file];
         workload.exec(path, facts);
-        this.#execs.push({ name, workload, path, facts });
+        const isNeeded = this.#privileged.has(workload) && facts.caller !== RUNTIME;
+        this.#execs.push({ name, workload, path, facts, denial: isNeeded ? 'harm' : 'warning' });
       }
     }
     await this.#cluster.untilQuiet();
@@ -173,11 +240,11 @@ class Drawing {
     return { kind: 'withdrawException', name: POLICY, key, ...(!this.#isOfCluster && { namespace: 'shop' }) };
   }
 
-  async #prepareSwitch(): Promise<DrawnWrite> {
+  async #prepareSwitch(when: 'first' | 'afterPause'): Promise<DrawnWrite> {
     if (this.#random.fraction() < 0.3)
       await this.#cluster.run(`policy monitor ${POLICY} ${this.#pickWorkload()} --wait`);
-    const { status: _status, ...stored } = this.#stored();
-    const file = { ...stored, spec: { ...(stored['spec'] as object), mode: 'protect' } };
+    if (when === 'afterPause') await this.#pause();
+    const file = toProtectingFile(this.#stored());
     const line = `protect ${this.#scope} --mode protect`;
     const mode = 'protect';
     if (this.#isOfCluster) return { lines: [line], actions: [{ kind: 'protectCluster', mode }], file };
@@ -186,6 +253,32 @@ class Drawing {
       { kind: 'setMode', namespace: 'shop', name: POLICY, mode },
     ];
     return { lines: [line, `policy protect ${POLICY}`], actions, file };
+  }
+
+  /** Enforces the rules for a while, and returns to monitor mode. Some programs then run again, and some are new. */
+  async #pause(): Promise<void> {
+    const cluster = this.#cluster;
+    await this.#enforce();
+    const forbidden = this.#execs.filter(
+      ({ workload, path, facts }) => workload.pod.decide(path, facts).verdict === 'denied',
+    );
+    await cluster.run(`unprotect ${this.#scope} --mode monitor`);
+    await cluster.advance('2s');
+    const reported = this.#listReportedTasks();
+    for (const exec of forbidden) {
+      if (exec.denial === 'harm') exec.denial = 'excused';
+      if (reported.includes(exec) && this.#random.fraction() < 0.5) exec.workload.exec(exec.path, exec.facts);
+    }
+    await this.#work();
+  }
+
+  /** Switches a workload's own policy, which was written by hand or promoted. */
+  #prepareOwnSwitch(name: string): Promise<DrawnWrite> {
+    return Promise.resolve({
+      lines: [`policy protect ${name}`],
+      actions: [{ kind: 'setMode', namespace: 'shop', name, mode: 'protect' }],
+      file: toProtectingFile(this.#cluster.policy(name) ?? expect.fail('no policy')),
+    });
   }
 
   /** Keeps one workload in monitor mode while the others are protected. The write ends that. */
@@ -207,11 +300,13 @@ class Drawing {
     return {
       lines: [`${monitor} --for 0`, `unprotect ${workloadKind}/${name} --for 0`],
       actions: [withdrawal, closing],
+      isPause: true,
     };
   }
 
   /** Allows the files of a directory in protect mode. The write takes that back. */
   async #prepareRemoval(): Promise<DrawnWrite> {
+    this.#isEvidenceComplete = false;
     const set = `policy set ${POLICY} app allowedPatterns+=/data/plugins/** ${this.#pickWorkload()}`;
     await this.#cluster.run(`${set} --reason drawn --wait`);
     await this.#enforce();

@@ -5,7 +5,7 @@ import { runAction } from '../../../kubectl-plugin/src/ui/server/run-action.ts';
 import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
 
 const WILL_DENY = 'protect mode will deny the following';
-const CANNOT_START = 'the next pod cannot start';
+const CANNOT_START = 'its container could never start again';
 
 it.each(['protect namespace shop --mode protect', 'policy protect only-images'])(
   '"%s" names a program on a volume that only learning has seen, until it is allowed',
@@ -72,12 +72,12 @@ describe('the removal of a path from an allow-list in protect mode', () => {
       runAction(target, { kind: 'removeEntry', ...entry }, { kind: 'preview' }),
     );
     return [
-      page.warnings.flat().join('\n'),
+      [...page.warnings.flat(), ...page.error].join('\n'),
       await cluster.run(`policy deny ${name} app ${executable} --dry-run`),
     ];
   }
 
-  it('warns of an entrypoint that learning has seen, and of no other program', async () => {
+  it('is refused for an entrypoint that learning has seen, and for no other program', async () => {
     const cluster = await startCluster({ learning: true });
     const web = await cluster.deploy('web');
     web.exec('/usr/bin/curl');
@@ -85,16 +85,16 @@ describe('the removal of a path from an allow-list in protect mode', () => {
     await cluster.run('promote deploy-web --mode protect');
     await cluster.run('bind deploy/web deploy-web --yes --wait');
     for (const text of await warnOfRemoval(cluster, 'deploy-web', '/app/server'))
-      expect(text).toMatch(/the next pod cannot start.*\n +In Deployment shop\/web .*\n +\/app\/server/);
+      expect(text).toContain(`${CANNOT_START}: /app/server (container app of Deployment shop/web)`);
     for (const text of await warnOfRemoval(cluster, 'deploy-web', '/usr/bin/curl'))
       expect(text).not.toContain(CANNOT_START);
 
-    await cluster.run('policy deny deploy-web app /app/server --wait');
+    await cluster.run('policy deny deploy-web app /app/server --wait --enforce-entrypoints shop');
     await web.rollOut();
     expect(web.pods.every(({ isRunning }) => isRunning)).toBe(false);
   });
 
-  it("warns of the pod spec's command, unless the policy is in monitor mode or a pattern allows it", async () => {
+  it("is refused for the pod spec's command, unless the policy is in monitor mode or a pattern allows it", async () => {
     const cluster = await startCluster();
     const executables = { allowed: ['/opt/start', '/usr/bin/curl'] };
     const spec = { mode: 'protect', rulesByContainer: { app: { executables } } };

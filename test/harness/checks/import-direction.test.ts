@@ -16,6 +16,8 @@ it.each([
   ['kubectl-plugin/src/commands/a.ts', '@runtime-enforcer/api/advice/remedy', 'ask advice/adviser.ts'],
   ['lib/api/src/base/a.test.ts', '@runtime-enforcer/agent/base/a', 'move the test into that program'],
   ['kubectl-plugin/src/plans/rules/a.ts', '../protect/a.ts', 'plans/protect is not below plans/rules'],
+  ['kubectl-plugin/src/plans/protect/a.ts', '../checks/privileged.ts', 'declare the changes'],
+  ['kubectl-plugin/src/commands/a.ts', '../plans/checks/review-changes.ts', 'declare the changes'],
   ['agent/src/other/a.ts', '../base/a.ts', 'add other to the layers'],
 ])('rejects that %s imports %s', (file, target, why) => {
   expect(problemsOf(file, target)).toEqual([expect.stringContaining(why), expect.stringContaining(why)]);

@@ -57,6 +57,7 @@ const FOLDERS: Readonly<Record<string, Layers>> = {
     ['plans/rules'],
     ['plans/proposals'],
     ['plans/protect', 'plans/unprotect'],
+    ['plans/checks'],
     ['plans/apply-plan.ts'],
     ['doctor'],
     ['commands', 'kubewarden'],
@@ -71,6 +72,9 @@ const ADVICE = /^(?:lib\/api|kubectl-plugin)\/src\/advice\//;
 /** Everything else in the folders `advice` is private, so that no command can give advice of its own. */
 const PUBLIC_ADVICE =
   /\/(?:adviser|present-advice|outlets|doubts|suspected-attacks|bulk-allowance|bulk-exceptions|command-review|shared-entries|event-cause|unprepared-release)\.ts$/;
+const CHECKS = 'kubectl-plugin/src/plans/checks/';
+/** A planner declares its changes and imports no check, so that no command can choose its own refusals. */
+const REVIEWERS = /^kubectl-plugin\/src\/(?:plans\/(?:checks\/|apply-plan\.ts)|commands\/compare-files\.ts)/;
 const TEST_CODE = /\.test\.tsx?$|\/testing\//;
 const IMPORT = /(?:\bfrom |\bimport\(?\s*)'((?:\.|@runtime-enforcer\/)[^']+)'/g;
 const WORKSPACE = /^@runtime-enforcer\/([^/]+)\/(.*)/;
@@ -104,6 +108,7 @@ function findProblem(file: string, target: string): string | undefined {
   if (TEST_CODE.test(target) && from !== 'test' && from !== 'tools') return 'only tests may import test code';
   const isPrivate = ADVICE.test(target) && !PUBLIC_ADVICE.test(target);
   if (isPrivate && !ADVICE.test(file) && from !== 'test') return 'ask advice/adviser.ts instead';
+  if (target.startsWith(CHECKS) && !REVIEWERS.test(file)) return 'declare the changes in the plan instead';
   if (from !== to) return compare(PACKAGES, from, to);
   const root = `${from}/src/`;
   const layers = FOLDERS[root.slice(0, -1)];

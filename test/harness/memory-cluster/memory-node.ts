@@ -31,6 +31,7 @@ import {
   type PodObject,
   SERVER,
 } from './workload-objects.ts';
+import { mountOf } from '@runtime-enforcer/kubectl-plugin/model/pod-volumes';
 
 /** The kubelet's back-off, which here grows once and no further. */
 const RESTART_MS = { first: 10_000, next: 60_000 };
@@ -171,7 +172,13 @@ export class MemoryNode {
     const running = await this.runtime.startContainer(pod, spec);
     const command = spec.command ?? [SERVER];
     const [path = SERVER] = command;
-    if (this.kernel.exec(running, toExecAttempt(path, { command, caller: FIRST_PROGRAM })) !== 'denied')
+    const mount = mountOf(pod.spec, spec.name, path);
+    // Init containers do not run here, so it is not known what they would have left on a volume.
+    const isOnVolume = mount !== undefined && !('initContainers' in pod.spec);
+    const file = isOnVolume ? ({ fileState: 'Volume', readOnlyVolume: mount.isReadOnly } as const) : {};
+    if (
+      this.kernel.exec(running, toExecAttempt(path, { ...file, command, caller: FIRST_PROGRAM })) !== 'denied'
+    )
       return;
     await this.runtime.removeContainer(running);
     throw new Error(`exec ${path}: operation not permitted`);

@@ -17,6 +17,11 @@ export interface BreakingChange {
 
 export const BREAKING_CHANGES: readonly BreakingChange[] = [
   {
+    step: 'The annotation `evidence-enforced` now holds the time of the switch to monitor mode',
+    lines: /unprotect (?:cluster|namespace shop) --mode monitor|--enforce-privileged/,
+    differences: /^(?:newly|no longer) writes .*evidence-enforced/,
+  },
+  {
     step: 'Before a rollback, run `doctor --rollback-to 0.11.0`',
     lines: /--rollback-to 0\.10\.0/,
   },

@@ -1,18 +1,33 @@
-// Remembers on a policy for all pods that its rules were enforced before it was switched to monitor mode.
+// Remembers until when a policy enforced its rules before it was switched to monitor mode. After an emergency, the way
+// back to protect mode must not be refused for what was already denied before.
+import { hash } from 'node:crypto';
+import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
+import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { recordOf } from '../../base/kube-types.ts';
+import { clusterNow } from '../../base/cluster-clock.ts';
+import { recordOf, toMs } from '../../base/kube-types.ts';
+import { oncePerObject } from '../../base/memoize.ts';
+import { anyPolicyOf } from '../../cluster/objects.ts';
+import { rulesSinceOf } from '../../evidence/observation.ts';
+import type { Denial } from '../../forecast/forecast.ts';
+import { hasWiderRules } from '../../forecast/workload-readiness.ts';
+import type { Workload } from '../../model/workload.ts';
+import type { PolicyChange } from '../changes.ts';
+
+type AnyPolicy = ClusterWorkloadPolicy | WorkloadPolicy;
 
 /**
- * The annotation of a policy for all pods whose present rules have already been enforced in its present namespaces.
- * After an emergency, the way back from monitor mode to protect mode must not be refused.
+ * The annotation of a policy for all pods that has been in protect mode. Its value is the time until which that is known,
+ * followed by {@link digestMonitored}, as in `2027-01-09T19:00:00.000Z 9f86d081`. Up to 0.11.0, the value was `true`.
  */
 const ENFORCED_ANNOTATION = `${EVIDENCE_ANNOTATION}-enforced`;
 
 export function withEnforcedMark(object: KubeObject): KubeObject {
-  const annotations = { ...object.metadata.annotations, [ENFORCED_ANNOTATION]: 'true' };
+  const mark = `${clusterNow().toISOString()} ${digestMonitored(anyPolicyOf(object))}`;
+  const annotations = { ...object.metadata.annotations, [ENFORCED_ANNOTATION]: mark };
   return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
@@ -26,7 +41,66 @@ export function withMarkForPause(object: KubeObject): KubeObject {
   return recordOf(object['spec'])['mode'] === 'protect' ? withEnforcedMark(object) : object;
 }
 
-/** Whether a policy is in monitor mode now, but has enforced its present rules before. */
-export function isPaused({ metadata, spec }: ClusterWorkloadPolicy | WorkloadPolicy): boolean {
+/** Whether a policy is in monitor mode now, but has been in protect mode before. */
+export function isPaused({ metadata, spec }: AnyPolicy): boolean {
   return spec.mode === 'monitor' && metadata.annotations.has(ENFORCED_ANNOTATION);
+}
+
+/** Whether a change only denies a program again that the same rules denied to the workload before a switch to monitor mode. */
+export function wasDeniedBefore({ workload, exec }: Denial, change: PolicyChange): boolean {
+  const untilMs = findEnforcedUntil(workload, { container: exec.containerName, image: exec.image }, change);
+  if (untilMs === undefined) return false;
+  const records = workload.recordsOf(change.after).filter((each) => pathKey(each) === pathKey(exec));
+  const times = [exec.firstSeen, ...records.map((each) => each.firstObservedTimestamp)];
+  return times.some((time = '') => Date.parse(time) <= untilMs);
+}
+
+/**
+ * Returns the latest time at which a policy is known to have enforced, on this container, the rules that it has after
+ * the change. Returns undefined if it never has, or if the rules have become stricter since.
+ */
+export function findEnforcedUntil(
+  workload: Workload,
+  subject: { readonly container: string; readonly image: string | undefined },
+  change: PolicyChange,
+): number | undefined {
+  const { before, cluster } = change;
+  if (before === undefined || isStricter(change)) return undefined;
+  // A denial also reveals a switch to monitor mode that left no annotation, such as one from git.
+  const times = workload
+    .recordsOf(before)
+    .filter(({ action, containerName }) => action === 'protect' && containerName === subject.container)
+    .map(({ lastObservedTimestamp }) => toMs(lastObservedTimestamp));
+  const switchedBack = { ...before.spec, mode: 'protect' as const };
+  if (resolveRules(switchedBack, { ...subject, workload: workload.ref }, AFTER_ALL_ENDS).mode === 'protect')
+    times.push(readMark(cluster?.before ?? before));
+  const untilMs = Math.max(0, ...times);
+  return untilMs > 0 && untilMs >= rulesSinceOf(before) ? untilMs : undefined;
+}
+
+const isStricter = oncePerObject(
+  ({ before, after }: PolicyChange): boolean =>
+    before === undefined ||
+    before.spec.binding.allPods !== after.spec.binding.allPods ||
+    hasWiderRules(before.spec, after.spec),
+);
+
+/** Returns the time in the annotation, or 0 if the annotation says nothing about the policy as it is now. */
+function readMark(policy: AnyPolicy): number {
+  const [time, digest] = policy.metadata.annotations.get(ENFORCED_ANNOTATION)?.split(' ') ?? [];
+  return isPaused(policy) && digest === digestMonitored(policy) ? toMs(time) : 0;
+}
+
+/**
+ * Identifies the exceptions that keep containers in monitor mode for good. If one is removed while the whole policy is
+ * in monitor mode, its workload would otherwise seem to have been protected before.
+ */
+function digestMonitored({ spec }: AnyPolicy): string {
+  const monitored = (spec.exceptions ?? []).filter(
+    ({ mode, until }) => mode === 'monitor' && until === undefined,
+  );
+  const scopes = monitored.map(({ namespace, workload, image, container }) =>
+    [namespace, workload?.kind, workload?.name, image, container].join(' '),
+  );
+  return hash('sha256', JSON.stringify(scopes.sort())).slice(0, 8);
 }

@@ -19,7 +19,7 @@ export interface PreviewTarget {
 }
 
 /** Returns the policies of a namespace as they will be after the change. */
-export function listPoliciesAfter({ namespace, policy }: PreviewTarget): WorkloadPolicy[] {
+function listPoliciesAfter({ namespace, policy }: PreviewTarget): WorkloadPolicy[] {
   return [...namespace.policies.filter(({ metadata }) => metadata.name !== policy.metadata.name), policy];
 }
 

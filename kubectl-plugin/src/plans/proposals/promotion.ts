@@ -53,9 +53,10 @@ import { findBindingStep, OPERATOR_LABEL_DANGER } from '../steps/binding-step.ts
 import { coverageNotes, hasVaried } from '../../views/proposals/proposal-findings.ts';
 import { findUnusualPaths } from '../../review/unusual-paths.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
-import { refuseUnseenStart } from '../rules/entrypoint-refusal.ts';
 import type { Note } from '../../base/terminal.ts';
 import type { Amendments } from './amendments.ts';
+import type { Changes } from '../changes.ts';
+import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 
 /**
  * When a promotion is repeated, the proposal still shows the error of the previous attempt. The command ignores that
@@ -117,10 +118,9 @@ export async function planPromotion(
     current,
     { ...promotion, mode },
   );
-  if (promotion.mode === 'protect' && promotion.insists !== true) {
-    await refuseUnseenStart(connection.reader, title, proposal);
-    if (findings.containers.some(({ full }) => full)) throw toFullRefusal(title, proposal);
-  }
+  const isFull = findings.containers.some(({ full }) => full);
+  if (promotion.mode === 'protect' && promotion.insists !== true && isFull)
+    throw toFullRefusal(title, proposal);
   // Write the stricter rules and the promote label in a single update. With two updates, the controller could promote
   // the proposal before it has the rules.
   const write = async () =>
@@ -133,6 +133,7 @@ export async function planPromotion(
   return {
     notes,
     findings,
+    changes: toChanges(connection, title, proposal, policy),
     question:
       hasGaps && mode === 'protect'
         ? [
@@ -151,6 +152,31 @@ export async function planPromotion(
       awaitPromotion(connection, promotion, failureOf(current)),
     ],
     next: [...describeUnusualPaths(strengthened, policy), ...describeNextStep(proposal, policy, tool)],
+  };
+}
+
+function toChanges(
+  { reader }: Connection,
+  title: string,
+  proposal: WorkloadPolicyProposal,
+  policy: WorkloadPolicy,
+): Changes {
+  const { name, namespace } = proposal.metadata;
+  const workload = proposalWorkload(proposal);
+  const bindsInProtectMode =
+    workload !== undefined && policy.spec.binding.autoBind && hasProtectMode(policy.spec);
+  const restart = workload === undefined ? 'create the pod again' : 'replace a pod of the workload';
+  const advice = {
+    lead: `${title} was not promoted`,
+    text: `To complete the proposal, ${restart}, and then promote again. Or begin in monitor mode with the command below, which reports the missing programs and denies nothing.`,
+    commands: [plugin`promote ${name} -n ${namespace} --deny-drift --mode monitor`],
+  };
+  return {
+    reader,
+    policies: [{ before: undefined, after: policy, proposal }],
+    bindings: bindsInProtectMode ? [{ namespace, workload, policy: policy.metadata.name }] : [],
+    advise: (harm) => (harm === 'unseenEntrypoint' ? advice : undefined),
+    failsPreview: true,
   };
 }
 

@@ -30,7 +30,6 @@ import {
   WORKLOADS,
 } from '../../cluster/workloads.ts';
 import { OPERATOR_LABEL_DANGER } from '../steps/binding-step.ts';
-import { warnOfBinding } from '../denial-preview.ts';
 import { describeMissedContainers, predictContainers } from '../../model/missed-containers.ts';
 import {
   ALL_PODS_STOP,
@@ -129,12 +128,14 @@ export async function planBinding(
     policy === undefined ? ['unbind', 'Unbound', title] : ['bind', 'Bound', `${title} to ${quote(policy)}`];
   const write = async () => await changeTemplate(client, resource, object, policy);
   return {
-    notes: [
-      ...toWarnings(warnings),
-      ...(wanted ? await warnOfBinding(connection.reader, workload, wanted) : []),
-      `This will ${verb} ${what}${from}.`,
-      stall ?? describeRollout(object, resource),
-    ],
+    notes: toWarnings(warnings),
+    changes: {
+      reader: connection.reader,
+      // The review finds the policy here even if the user may not list policies.
+      policies: wanted === undefined ? [] : [{ before: wanted, after: wanted }],
+      bindings: [{ namespace, workload, policy: policy ?? binder?.metadata.name }],
+    },
+    afterReview: [`This will ${verb} ${what}${from}.`, stall ?? describeRollout(object, resource)],
     question: CONTINUE,
     steps: [{ write, done: [`${done} ${what}.`], would: [`Would ${verb} ${what}.`] }, rollout],
   };

@@ -9,7 +9,7 @@ import type {
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type Command, plugin } from '../../base/command.ts';
-import { listOf, type Pod, unchecked } from '../../base/kube-types.ts';
+import { listOf, unchecked } from '../../base/kube-types.ts';
 import { indentLine } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { counted } from '../../output/named.ts';
@@ -79,18 +79,13 @@ async function isOpenShift(client: ApiClient): Promise<boolean> {
 function describeNodeAgents(state: Namespace): string | undefined {
   const agents: string[] = [];
   let others = 0;
-  for (const { ref, specs } of state.activeWorkloads.filter(({ isExempt }) => !isExempt)) {
-    if (ref.kind === 'DaemonSet' && isPrivileged(specs[0])) agents.push(ref.name);
+  for (const { ref, isPrivilegedDaemonSet } of state.activeWorkloads.filter(({ isExempt }) => !isExempt)) {
+    if (isPrivilegedDaemonSet) agents.push(ref.name);
     else others++;
   }
   if (agents.length === 0) return undefined;
   const rest = others === 0 ? '' : `, and ${counted(others, 'other workload')}`;
   return `Namespace ${state.name} has the privileged DaemonSet${agents.length === 1 ? '' : 's'} ${agents.join(', ')}${rest}.`;
-}
-
-export function isPrivileged(pod: Pod | undefined): boolean {
-  const containers = [...(pod?.spec?.initContainers ?? []), ...(pod?.spec?.containers ?? [])];
-  return containers.some(({ securityContext }) => securityContext?.privileged === true);
 }
 
 /**

@@ -18,7 +18,6 @@ import { CLUSTER_POLICIES, POLICIES } from '../../cluster/objects.ts';
 import { named } from '../../output/named.ts';
 import { hasImageFiles } from '../policies/namespace-policy.ts';
 import { type Plan, saying, toWarnings, type Write } from '../plan.ts';
-import { findDenialHarm } from './denial-refusal.ts';
 import { reportGradualRun } from '../steps/gradual-protection.ts';
 import { previewSurvey, type Survey, surveyDraft } from './protection-survey.ts';
 import {
@@ -28,6 +27,7 @@ import {
   type Protection,
   type ProtectionDraft,
   reportPolicy,
+  clusterChangeOf,
 } from './protection-writes.ts';
 import { describeCounts } from './readiness-preview.ts';
 import { RECORDING_WARNING } from '../rules/recording.ts';
@@ -35,6 +35,8 @@ import { createWithRules, planRefusalForHelm, writeRules } from '../rules/strict
 import { suggestShellExceptions } from './shell-exceptions.ts';
 import { readFreshDraft } from './stale-statuses.ts';
 import type { Namespace } from '../../model/namespace.ts';
+import type { Changes } from '../changes.ts';
+import { findSafeWay } from './safe-ways.ts';
 
 /**
  * Builds the plan of `protect cluster` or `protect namespace`. Where they apply, two questions come before the writes:
@@ -54,16 +56,13 @@ export async function planDraft(
   const plain = surveyDraft(draft, { exceptions: [], converted: [] }, readyAfter);
   const countsOf = ({ monitored, judged }: Survey): string[] =>
     monitored.size > 0 ? [describeCounts(judged)] : [];
-  const findHarm = ({ writes, judged, untried = [] }: Survey) =>
-    readyAfter === undefined
-      ? (findDenialHarm(draft, writes, protection) ?? draft.findHarm?.([...judged, ...untried]))
-      : undefined;
   async function planAnswers(answers: Answers): Promise<Plan> {
     const isPlain = answers.exceptions.length + answers.converted.length === 0;
     const survey = isPlain ? plain : surveyDraft(draft, answers, readyAfter);
-    const plan = await planWrites(reader, draft, survey, protection);
+    const plan = await planWrites(draft, survey, protection);
     const changedCounts = countsOf(survey).filter((line) => !countsOf(plain).includes(line));
-    return { ...plan, harm: findHarm(survey), notes: [...changedCounts, ...(plan.notes ?? [])] };
+    const changes = toChanges(reader, draft, survey);
+    return { ...plan, changes, notes: [...changedCounts, ...(plan.notes ?? [])] };
   }
   const continueWith = async (exceptions: readonly PolicyException[]) =>
     await offerConversion(
@@ -79,12 +78,29 @@ export async function planDraft(
   const warnings = toWarnings(
     protection.records === true ? [...unconverted, RECORDING_WARNING] : unconverted,
   );
+  // Refuse before any question. Only the exceptions of `--allow-learned` are awaited, because they can avert the harm.
+  const changes = plan.decide === undefined || isAccepted ? plan.changes : toChanges(reader, draft, plain);
   return {
     ...plan,
     refusal: refusal ?? plan.refusal,
-    // Refuse before any question. Only the exceptions of `--allow-learned` are awaited, because they can avert the harm.
-    harm: isAccepted ? undefined : findHarm(plain),
+    changes,
     notes: [...countsOf(plain), ...(draft.notes ?? []), ...warnings, ...(plan.notes ?? [])],
+  };
+}
+
+function toChanges(reader: ApiClient, draft: ProtectionDraft, { writes, readyAfter }: Survey): Changes {
+  const policies = writes.flatMap((write) => {
+    const cluster = clusterChangeOf(write);
+    return write.targets.map(({ namespace, policy: after }) => {
+      const before = namespace.policies.find(({ metadata }) => metadata.name === after.metadata.name);
+      return { before, after, cluster };
+    });
+  });
+  return {
+    reader,
+    policies: [...policies, ...(draft.handedOver ?? [])],
+    namespaces: draft.namespaces,
+    advise: (harm, where) => (readyAfter === undefined ? findSafeWay(draft, writes, harm, where) : undefined),
   };
 }
 
@@ -143,7 +159,6 @@ async function offerConversion(
 }
 
 async function planWrites(
-  client: ApiClient,
   draft: ProtectionDraft,
   survey: Survey,
   { show, readyAfter }: Protection,
@@ -157,13 +172,13 @@ async function planWrites(
   // them. The plan `refusal` then prints the policy and fails. With `--ready-after`, go on to build the preview,
   // because the user needs a dry run to get the policy file for the Helm chart.
   if (refusal !== undefined && readyAfter === undefined) return refusal;
-  const preview = { ...(await previewSurvey(client, survey, draft)), refusal };
+  const preview = { ...previewSurvey(survey, draft), refusal };
   const report = waiting === undefined ? {} : reportGradualRun(judged, waiting);
   if (show) {
     const changed = writes.map(({ change, current }) => change(current));
     const objects = readyAfter === undefined ? changed : changed.map(toFile);
-    const notes = [...(preview.notes ?? []), ...(report.would?.slice(1) ?? [])];
-    return { ...preview, notes, steps: [...writes.map(toStep), { show: () => show(objects) }] };
+    const afterReview = [...(preview.afterReview ?? []), ...(report.would?.slice(1) ?? [])];
+    return { ...preview, afterReview, steps: [...writes.map(toStep), { show: () => show(objects) }] };
   }
   const steps = [
     ...writes.map((each) => ({ ...toStep(each), ...reportPolicy(each.verb, each.handle.title, each.mode) })),

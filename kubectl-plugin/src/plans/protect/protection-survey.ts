@@ -3,19 +3,16 @@
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { plugin } from '../../base/command.ts';
-import { oncePerObject } from '../../base/memoize.ts';
 import { prose } from '../../base/prose.ts';
 import type { Note } from '../../base/terminal.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import { anyPolicyOf, errorsOf, PROPOSALS } from '../../cluster/objects.ts';
-import { warnOfDenials } from '../../views/advice/denial-warning.ts';
-import { type Denial, forecast } from '../../forecast/forecast.ts';
+import { describeUnknownDenials } from '../../views/advice/denial-warning.ts';
+import { type Denial, forecastPolicy } from '../../forecast/forecast.ts';
 import { checkWorkloads, withoutUntilReady } from '../../forecast/workload-readiness.ts';
 import { suggestInitFiles } from '../policies/init-files.ts';
 import { CONTINUE, type Plan, toWarnings } from '../plan.ts';
-import { describeUnknownDenials } from '../denial-preview.ts';
 import { previewReach, type PreviewTarget } from '../policies/protection-preview.ts';
 import {
   describeImageExceptions,
@@ -28,9 +25,7 @@ import {
 import type { Answers, Evidence, PolicyWrite, ProtectionDraft } from './protection-writes.ts';
 import { type PreviewedWorkload, previewReadiness } from './readiness-preview.ts';
 import { describeRecordings } from '../rules/recording.ts';
-import { previewRefusals } from '../rules/refusal-preview.ts';
 import { describeNextApply } from '../rules/stricter-rules.ts';
-import { previewFirstStarts } from './unseen-starts.ts';
 import { previewTasks } from '../steps/workload-tasks.ts';
 
 export interface Survey {
@@ -163,16 +158,14 @@ function findWitness(
   return policies.find(({ metadata }) => metadata.name === policy.metadata.name);
 }
 
-/** Returns the forecast for the namespace of a target. The preview and the refusals ask for the same one. */
-export const forecastTarget = oncePerObject(({ namespace, policy }: PreviewTarget): Denial[] =>
-  forecast(namespace, { after: [policy] }),
-);
+function forecastTarget({ namespace, policy }: PreviewTarget): readonly Denial[] {
+  return forecastPolicy(namespace, policy);
+}
 
-export async function previewSurvey(
-  client: ApiClient,
+export function previewSurvey(
   survey: Survey,
   { shellTargets, scope }: ProtectionDraft,
-): Promise<Pick<Plan, 'notes' | 'question'>> {
+): Pick<Plan, 'notes' | 'afterReview' | 'question'> {
   const { writes, gaps, monitored, judged, untried, readyAfter, waiting = new Map() } = survey;
   const targets = targetsOf(writes);
   const context = {
@@ -189,9 +182,6 @@ export async function previewSurvey(
       ...describeNextApply(handle, current, change(current)),
       ...describeApplyLimit(change(current)),
     ]);
-  const switched = [...judged, ...(untried ?? [])]
-    .filter((each) => !waiting.has(each))
-    .map((each) => ({ ...each, template: each.object?.template }));
   const notes = [
     ...toWarnings(gaps),
     ...previewReadiness(judged, readyAfter && { waiting, readyAfter }, context),
@@ -202,7 +192,6 @@ export async function previewSurvey(
       ? ['The commands above change the policy that this command creates, so run them afterwards.']
       : []),
     ...suggestInitFiles(targetsOf(writes).map(({ policy }) => policy)),
-    ...(await previewRefusals(client, targets)),
     ...writes.flatMap((each) => each.notes),
     ...toWarnings([...losses, ...applies]),
     ...toWarnings(
@@ -212,23 +201,10 @@ export async function previewSurvey(
           ]
         : [],
     ),
-    ...(await previewFirstStarts(client, switched)),
     ...previewRecordings(survey),
-    ...warnOfDenials(withoutReportedDoubts(targets.flatMap(forecastTarget), judged)),
-    ...offerRound(survey, scope),
   ];
   const asks = untried !== undefined || monitored.size > 0 || losses.length > 0;
-  return { notes, question: asks ? CONTINUE : undefined };
-}
-
-/** Leaves out the incomplete violations of the workloads for which the preview already warns of missing records. */
-function withoutReportedDoubts(denials: readonly Denial[], judged: readonly PreviewedWorkload[]): Denial[] {
-  const reported = new Set<object>(
-    judged
-      .filter(({ obstacle }) => obstacle?.cause === 'lostEvidence' || obstacle?.cause === 'unknownCommand')
-      .flatMap(({ records }) => records),
-  );
-  return denials.filter(({ certainty, exec }) => certainty !== 'unrecorded' || !reported.has(exec));
+  return { notes, afterReview: offerRound(survey, scope), question: asks ? CONTINUE : undefined };
 }
 
 function previewRecordings({ writes, waiting }: Survey): Note[] {

@@ -5,17 +5,16 @@ import { hasNoSettings, isEnabled, type Settings } from '@runtime-enforcer/api/r
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { plugin } from '../../base/command.ts';
 import { prose, type Prose } from '../../base/prose.ts';
-import type { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
-import { type ObjectHandle, withSpec } from '../../cluster/objects.ts';
+import { type ObjectHandle, withSpec, clusterPolicyOrOutlineOf } from '../../cluster/objects.ts';
 import type { ClusterRequest } from '../../rules/cluster-trial.ts';
-import type { WorkloadCheck } from '../../forecast/workload-readiness.ts';
 import { bulkAllowCommand } from '../../views/advice/violation-remedies.ts';
 import { reporting, type Wait, type Write } from '../plan.ts';
-import { describeUnknownDenials } from '../denial-preview.ts';
 import type { PreviewTarget } from '../policies/protection-preview.ts';
 import type { ReadyAfter, GradualRun } from '../steps/gradual-protection.ts';
 import type { Namespace } from '../../model/namespace.ts';
+import { describeUnknownDenials } from '../../views/advice/denial-warning.ts';
+import type { ClusterChange, PolicyChange } from '../changes.ts';
 
 const PAST_TENSES = { create: 'created', update: 'updated', convert: 'converted' } as const;
 
@@ -36,8 +35,6 @@ export interface Protection extends ClusterRequest {
   readonly converts: boolean;
   /** Set by `--ready-after`: the time for which a workload must have been monitored before it counts as ready. */
   readonly readyAfter?: ReadyAfter | undefined;
-  /** Set by `--enforce-entrypoints`: the namespaces in which the command may deny the entrypoint of a container. */
-  readonly enforcesEntrypoints?: readonly string[];
   /** Set by `--enforce-privileged`: the namespaces in which the command may endanger a privileged DaemonSet. */
   readonly enforcesPrivileged?: readonly string[];
   /** If set, the command prints the policies with this function instead of its usual report, and does not wait. */
@@ -65,7 +62,7 @@ export interface PolicyWrite {
    * protect mode afterwards, and the write changes its mode, adds rules, or applies the policy to further pods.
    */
   readonly evidence: Evidence | undefined;
-  /** Whether the policy has enforced the same rules before. The way back after an emergency is never refused. */
+  /** Whether the policy has enforced the same rules before. */
   readonly resumes?: boolean;
   /** Whether the write switches a policy from protect mode to monitor mode, and keeps its rules. */
   readonly pauses?: boolean;
@@ -107,8 +104,8 @@ export interface ProtectionDraft {
    * command adopts a trial that has `shells: Deny`.
    */
   readonly shellTargets: readonly PreviewTarget[] | undefined;
-  /** Returns a further reason why the command must not begin to enforce rules on these workloads, if there is one. */
-  readonly findHarm?: (switched: readonly WorkloadCheck[]) => PluginError | undefined;
+  /** The changes of the copies that pass to another cluster policy, because the selector no longer includes them. */
+  readonly handedOver?: readonly PolicyChange[];
   readonly toWrites: (answers: Answers) => readonly PolicyWrite[];
   readonly describeNextSteps: (writes: readonly PolicyWrite[]) => readonly Prose[];
 }
@@ -139,6 +136,13 @@ export function toBlindProtection(
     losses: [describeUnknownDenials(cause)],
     wait: awaitChange(change),
   };
+}
+
+/** Returns the cluster policy before and after a write, or undefined for the write of a namespace's policy. */
+export function clusterChangeOf({ verb, current, change }: PolicyWrite): ClusterChange | undefined {
+  if (current.metadata.namespace !== undefined) return undefined;
+  const before = verb === 'create' ? undefined : clusterPolicyOrOutlineOf(current);
+  return { before, after: clusterPolicyOrOutlineOf(change(current)) };
 }
 
 /** Returns whether the request is for protect mode and adds no setting. The caller must check the other options. */

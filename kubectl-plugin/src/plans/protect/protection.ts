@@ -1,6 +1,6 @@
 // Builds the plan of `protect cluster`. `classifyRequest` decides which kind of change the user asks for, such as
 // adding rules or starting a trial, and `toRuleEdit` builds the edit for that kind.
-import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { summarizePolicies, isEnforcedCopy } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   type LabelledNamespace,
   NAMESPACE_NAME_LABEL,
@@ -61,7 +61,6 @@ import { clusterWords } from '../policies/namespace-policy.ts';
 import { describeUntriedRules, toNamespaceWrite } from './namespace-protection.ts';
 import { type Plan, toWarnings } from '../plan.ts';
 import { formatSelector, previewPlatform } from './platform-namespaces.ts';
-import { findPrivilegedHarm } from './privileged-refusal.ts';
 import {
   type Answers,
   describeShellRule,
@@ -88,6 +87,7 @@ import {
   withMarkForPause,
   withoutEnforcedMark,
 } from '../policies/enforced-mark.ts';
+import { listCopyChanges } from '../changes.ts';
 
 /** Describes how `protect cluster` changes the rules of the cluster policy, and what it prints about that. */
 interface RuleEdit {
@@ -195,10 +195,7 @@ async function readDraft(
     if (policy.spec.mode === 'protect') return privileged.length > 0 ? withEnforcedMark(object) : object;
     return isStricter ? withoutEnforcedMark(object) : withMarkForPause(object);
   }
-  const enforcement = { previous, policy, changes, accepted: privileged };
   const resumes = previous !== undefined && isPaused(previous) && !isStricter;
-  const findHarm: ProtectionDraft['findHarm'] = (switched) =>
-    resumes ? undefined : findPrivilegedHarm(enforcement, switched);
 
   const isEnforcedAnyway =
     edit.evidence === 'none' &&
@@ -276,7 +273,12 @@ async function readDraft(
     ...platform,
     ...describeLost(lost),
   ];
-  return { scope, changes, notes, namespaces, shellTargets, findHarm, toWrites, describeNextSteps };
+  const handedOver = Array.from(after).flatMap(([namespace, heir]) =>
+    previous !== undefined && before.get(namespace) === previous && heir !== undefined && heir !== policy
+      ? listCopyChanges(stateOf(namespace).policies.filter(isEnforcedCopy), { before: previous, after: heir })
+      : [],
+  );
+  return { scope, changes, notes, namespaces, shellTargets, handedOver, toWrites, describeNextSteps };
 }
 
 /** Returns the options with which the user has asked for stricter rules, for recording or for another selector. */

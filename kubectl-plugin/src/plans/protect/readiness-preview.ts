@@ -240,7 +240,7 @@ function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: Previe
       const operand = workloadOperand({ kind, name });
       const [first] = workload.denied;
       const words =
-        first?.source === 'learning'
+        first?.source === 'learning' && first.proposal !== undefined
           ? ['proposal', 'review', first.proposal]
           : ['violations', '--workload', operand, ...(first?.isAcknowledged ? ['--acknowledged'] : [])];
       const commands = [plugin`${words} -n ${workload.namespace}`];

@@ -25,6 +25,7 @@ import {
   toMode,
   withReadStatus,
   withSpec,
+  policyOrOutlineOf,
 } from '../../cluster/objects.ts';
 import { containerNames, parseWorkload, templatePolicy } from '../../cluster/workloads.ts';
 import { counted } from '../../output/named.ts';
@@ -34,10 +35,7 @@ import { describeWorkloads, type WorkloadDetails } from '../../model/workload-ro
 import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
 import { type Batch, CONTINUE, type Plan, type PlanStep, toWarnings, type Task } from '../plan.ts';
 import { planPromotion } from '../proposals/promotion.ts';
-import { forecastSwitch } from '../../forecast/forecast.ts';
 import type { Namespace } from '../../model/namespace.ts';
-import { warnOfDenials, warnOfUnlistable } from '../../views/advice/denial-warning.ts';
-import { warnOfGaps } from '../denial-preview.ts';
 import { describeRecordings } from '../rules/recording.ts';
 import { writeRules } from '../rules/stricter-rules.ts';
 import { awaitPods } from '../rollout-wait.ts';
@@ -58,7 +56,8 @@ import {
   type StepAction,
 } from '../steps/workload-steps.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { EVERYTHING, readNamespaces } from '../../model/namespace-reader.ts';
+import { EVERYTHING, readNamespaces, parsePolicy } from '../../model/namespace-reader.ts';
+import { type BindingChange, type Changes, type PolicyChange, toSpecChange } from '../changes.ts';
 
 export const DEFAULT_PARALLEL = 5;
 export const RESULTS = { monitor: 'monitored', protect: 'in protect mode' } as const;
@@ -167,9 +166,6 @@ export function planWorkloads(
   const switched = planned.flatMap(({ workload: { own }, step }) =>
     own && has({ step }, 'protect') ? own : [],
   );
-  const denials = planned.flatMap(({ workload: { namespace, ref, own }, step }) =>
-    own && has({ step }, 'protect') ? forecastSwitch(namespace, own, [namespace.workload(ref)]) : [],
-  );
   const present = planned.length === 1 ? 'is' : 'are';
   const verb = rollout.parallel === undefined ? 'will be' : present;
   const report = {
@@ -181,12 +177,30 @@ export function planWorkloads(
     ...planned.flatMap((entry) => warnOfStall(entry) ?? []),
     ...planned.flatMap(warnOfShellRules),
     ...describeRecordings([...new Set(switched)]),
-    ...warnOfGaps(switched),
-    ...warnOfDenials(denials),
-    ...warnOfUnlistable(denials),
   ];
   const steps = [...toBatches(connection, planned, rollout), report];
-  return { planned, leftOut, summary, notes, question: CONTINUE, steps };
+  const changes = toChanges(connection, planned);
+  return { planned, leftOut, summary, notes, changes, question: CONTINUE, steps };
+}
+
+/** A policy that is still to be promoted is left out, because it starts in monitor mode and so denies nothing. */
+function toChanges({ reader }: Connection, planned: readonly Entry[]): Changes {
+  const policies: PolicyChange[] = [];
+  const bindings: BindingChange[] = [];
+  for (const entry of planned) {
+    const { namespace, ref } = entry.workload;
+    const stored = namespace.storedPolicies.find(({ metadata }) => metadata.name === entry.step.policy);
+    if (stored !== undefined && has(entry, 'restrict', 'protect', 'monitor')) {
+      const { spec } = policyOrOutlineOf(toPolicyChange(entry)(stored));
+      policies.push(toSpecChange(parsePolicy(stored), spec));
+    }
+    const { created } = entry.step;
+    if (created !== undefined) policies.push({ before: undefined, after: policyOf(created) });
+    if (has(entry, 'bind', 'unbind') && !keepsLabel(entry))
+      bindings.push({ namespace: namespace.name, workload: ref, policy: wantedLabel(entry) });
+  }
+  const namespaces = [...new Set(planned.map(({ workload }) => workload.namespace))];
+  return { reader, policies, bindings, namespaces };
 }
 
 /** Warns of a wider policy that denies shells too, if the step creates or enforces a policy that denies them. */

@@ -36,6 +36,7 @@ import {
   objectAt,
   type ObjectHandle,
   POLICIES,
+  policyOf,
 } from '../../cluster/objects.ts';
 import { isClusterPolicyOperand, policyName } from '../../cluster/resource-names.ts';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -57,6 +58,7 @@ import { toIdCommand } from './violation-requests.ts';
 import { awaitClusterPolicy, awaitPolicy } from '../waits.ts';
 import { PODS_AND_OBJECTS, readNamespaces } from '../../model/namespace-reader.ts';
 import { adviseNow } from '../../advice/present-advice.ts';
+import { listCopyChanges, toSpecChange } from '../changes.ts';
 
 const UNLISTED_COST =
   'this command may overlook a program that is not from the image, and an exception may not cover the next Job or the next version of a workload';
@@ -149,6 +151,10 @@ export async function planBulkAllow(
   notes.push(...toWarnings(describeApplyLimit(changed)));
   const entryCount = grants.reduce((sum, { entries }) => sum + entries.length, 0);
   const what = `${counted(entryCount, 'shell command')} in ${target.title}, by ${counted(additions.length, 'exception')}`;
+  const policies =
+    source === undefined
+      ? [toSpecChange(policyOf(stored), policyOf(changed).spec)]
+      : listCopyChanges(reporters, { before: source, after: clusterPolicyOf(changed) });
   const write = async () =>
     await target.update((current) => (isDeepStrictEqual(current, stored) ? changed : change(current)));
   return {
@@ -156,6 +162,7 @@ export async function planBulkAllow(
       for (const line of describeEntries(grants)) printLine(terminal, escapeLine(line));
     },
     notes: [...notes, { warning: READ_THEM }],
+    changes: { reader: connection.reader, policies },
     question: [`Allow ${what}?`],
     steps: [
       { write, ...reporting('Successfully allowed', 'allow', what) },

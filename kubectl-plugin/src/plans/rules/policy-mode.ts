@@ -2,7 +2,6 @@ import { setScopeMode } from '@runtime-enforcer/api/policy/exceptions/exception-
 import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { plugin } from '../../base/command.ts';
@@ -27,16 +26,15 @@ import { isShellPolicy } from '../../rules/shell-policy.ts';
 import { warnOfWiderShellRule } from '../../views/advice/wider-shell-rule.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { type Plan, reporting, saying, type Write } from '../plan.ts';
-import { describeUnknownDenials, warnOfChanges } from '../denial-preview.ts';
 import { clusterWords } from '../policies/namespace-policy.ts';
 import { describeRecordings } from './recording.ts';
-import { previewRefusalsOf } from './refusal-preview.ts';
-import { findEntrypointHarm } from './entrypoint-refusal.ts';
 import { findRemainingMonitor } from './remaining-monitor.ts';
-import { readRuleSource, toChangedPolicy } from './rule-source.ts';
+import { readRuleSource, toChangedPolicy, toSourceChange } from './rule-source.ts';
 import { awaitPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { withMarkForPause } from '../policies/enforced-mark.ts';
+import { toSpecChange } from '../changes.ts';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 
 /** Returns a plan to set the mode of a policy, or of one of its containers. */
 export async function planMode(
@@ -65,30 +63,15 @@ export async function planMode(
   const wait = awaitPolicy(target, { change });
   const next = change(current);
   if (next === undefined) return { notes, steps: [saying(`${title} is already in "${mode}" mode.`), wait] };
-  if (mode === 'protect')
-    notes.push(
-      ...describeRecordings([policyOrOutlineOf(next)]),
-      ...(await previewProtection(connection, policyOrOutlineOf(current), policyOrOutlineOf(next))),
-    );
-  const harm =
-    mode === 'protect'
-      ? await findHarm(connection, policyOrOutlineOf(current), policyOrOutlineOf(next))
-      : undefined;
+  if (mode === 'protect') notes.push(...describeRecordings([policyOrOutlineOf(next)]));
   if (mode === 'protect') notes.push(...(await warnOfShellRules(connection, policyOrOutlineOf(next))));
   const write = async () => await target.update(change);
-  return { notes, harm, steps: [{ write, ...reportMode(title, mode) }, wait] };
-}
-
-async function findHarm({ reader }: Connection, before: WorkloadPolicy, after: WorkloadPolicy) {
-  return before.unreadable ? undefined : await findEntrypointHarm(reader, before, after.spec);
-}
-
-async function previewProtection({ reader }: Connection, before: WorkloadPolicy, after: WorkloadPolicy) {
-  if (before.unreadable) return [{ warning: describeUnknownDenials(before.unreadable.cause) }];
-  return [
-    ...(await previewRefusalsOf(reader, after)),
-    ...(await warnOfChanges(reader, [[before, after.spec]])),
-  ];
+  const policies = [toSpecChange(policyOrOutlineOf(current), policyOrOutlineOf(next).spec)];
+  return {
+    notes,
+    changes: { reader: connection.reader, policies },
+    steps: [{ write, ...reportMode(title, mode) }, wait],
+  };
 }
 
 /** Warns of a wider policy that denies the shells of the same workloads as `policy`, which begins to deny them. */
@@ -112,7 +95,7 @@ export async function planScopeMode(
   given: ExceptionScope,
 ): Promise<Plan> {
   const source = await readRuleSource(connection, await objectAt(connection, POLICIES, name).get());
-  const { target, handle, policy } = source;
+  const { target, handle } = source;
   if (source.part === 'trial')
     throw new PluginError(`${target.title} is a trial, which only reports and has no mode to change`);
   const scope = { namespace: target.namespace, ...given };
@@ -128,20 +111,16 @@ export async function planScopeMode(
     return { steps: [saying(`Nothing to change: ${subject} ${state}.`), wait], findShortfall };
   }
   const write = async () => await handle.update(change);
+  const changes = { reader: connection.reader, policies: [toSourceChange(source, edited)] };
   if (mode === 'monitor') {
     const effect = saying(
       'In the containers that stay in monitor mode, the policy only reports violations, and it lets a pod start even if the pod cannot be checked.',
     );
-    return { steps: [{ write, ...reporting('Added', 'add', subject) }, effect, wait] };
+    return { changes, steps: [{ write, ...reporting('Added', 'add', subject) }, effect, wait] };
   }
-  const notes = [
-    ...describeRecordings([anyPolicyOf(edited)]),
-    ...(await previewProtection(connection, policy, after.policy)),
-  ];
-  const harm = await findHarm(connection, policy, after.policy);
   return {
-    notes,
-    harm,
+    notes: describeRecordings([anyPolicyOf(edited)]),
+    changes,
     steps: [{ write, ...reporting('Withdrew', 'withdraw', subject) }, wait],
     findShortfall,
   };
@@ -169,9 +148,9 @@ export async function planCanary(
     `Pods of ${title} with the label ${MODE_LABEL}=monitor ${verb} ${effect}.`,
   ];
   const write = async () => await target.update(change);
-  const after = policyOrOutlineOf(change(current));
+  const policies = [toSpecChange(policyOrOutlineOf(current), policyOrOutlineOf(change(current)).spec)];
   return {
-    notes: await warnOfChanges(connection.reader, [[policyOrOutlineOf(current), after.spec]]),
+    changes: { reader: connection.reader, policies, isPause: true },
     steps: [{ write, done: report('are'), would: report('would be') }, awaitPolicy(target, { change })],
   };
 }

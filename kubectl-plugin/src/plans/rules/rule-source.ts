@@ -22,6 +22,7 @@ import { describePolicy } from '../../cluster/policy-lookup.ts';
 import { namespacedExceptions } from '../../rules/policy-exceptions.ts';
 import type { ExceptionHolder } from '../../model/exception-coverage.ts';
 import type { ChangedPolicy } from './exception-notes.ts';
+import { type PolicyChange, toSpecChange } from '../changes.ts';
 
 export interface RuleSource {
   /** The WorkloadPolicy whose rules the user wants to change. */
@@ -86,4 +87,11 @@ export function toChangedPolicy(
       ...pauses.map((each) => ({ namespace, ...each })),
     ],
   };
+}
+
+/** Returns what a write of `edited` changes in the namespace of the source's policy. */
+export function toSourceChange(source: RuleSource, edited: KubeObject): PolicyChange {
+  const change = toSpecChange(source.policy, toChangedPolicy(source, edited, 'namespace').policy.spec);
+  if (edited.metadata.namespace !== undefined) return change;
+  return { ...change, cluster: { before: clusterPolicyOf(source.object), after: clusterPolicyOf(edited) } };
 }

@@ -12,7 +12,6 @@ import type { Connection } from '../../cluster/connection.ts';
 import { type Change, clusterPolicyOf, ignoreForbidden } from '../../cluster/objects.ts';
 import { findPolicy, listCopies } from '../../cluster/policy-lookup.ts';
 import { refusalError, type RuleChange } from '../../rules/rule-edits.ts';
-import { listCopyChanges, warnOfChanges } from '../denial-preview.ts';
 import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
 import { describeCoverage } from './exception-notes.ts';
 import { isShellPolicy, SHARED_BY_CONTAINERS } from '../../rules/shell-policy.ts';
@@ -20,7 +19,7 @@ import { awaitEdit } from '../exception-waits.ts';
 import { describeLost, findLost, findLostCopies, findEvidence } from './lost-violations.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import { ADDED_DEFAULT_RULES } from '../policies/default-rules.ts';
-import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
+import { readRuleSource, type RuleSource, toChangedPolicy, toSourceChange } from './rule-source.ts';
 import {
   addDefaultRules,
   findEffect,
@@ -32,6 +31,7 @@ import {
 } from './rule-edit.ts';
 import { describeEntries, describeUnchanged } from './rule-report.ts';
 import { reviewEffect, warnOfRemainingRecordings } from './rule-warnings.ts';
+import { listCopyChanges } from '../changes.ts';
 
 /** Returns a plan to change the rules or the exceptions of a policy, with warnings about the risks of the change. */
 export async function planRuleUpdate(
@@ -74,7 +74,13 @@ export async function planRuleUpdate(
     };
 
   notes.push(...(await describeCoverage(connection.reader, source.holder, edit.granted)));
-  notes.push(...(await warnOfRecords(connection, source, edited, reach)));
+  const copies = reach === 'all' ? await listCopies(connection.reader, handle.name) : undefined;
+  notes.push(...warnOfLostViolations(source, edited, copies));
+  const policies =
+    copies === undefined
+      ? [toSourceChange(source, edited)]
+      : listCopyChanges(copies, { before: clusterPolicyOf(source.object), after: clusterPolicyOf(edited) });
+  const changes = { reader: connection.reader, policies };
   const allowsInAll = (each: RuleChange): boolean =>
     isGrant(each, update) && each.container === OTHER_CONTAINERS && !each.settings.violationArguments;
   if (isShellPolicy(policy) && request.changes.some(allowsInAll)) notes.push(SHARED_BY_CONTAINERS);
@@ -98,7 +104,7 @@ export async function planRuleUpdate(
     (each) => isGrant(each, update) && each.settings.allowedShellCommands !== undefined,
   );
   const next = adviseOnLeftAlerts(shellGrants.map((each) => ({ ...each, policy })));
-  return { notes, steps: [{ write, done, would }, wait], next, closingNotes, findShortfall };
+  return { notes, changes, steps: [{ write, done, would }, wait], next, closingNotes, findShortfall };
 }
 
 /**
@@ -128,26 +134,20 @@ function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: R
 }
 
 /**
- * Warns of the violations that an update deletes, and of the recorded shell commands that it starts to deny. It is
- * normal that allowing a program deletes its violation, so the first warning lists only the violations that may be
- * evidence of an attack.
+ * Warns of the violations that an update deletes. It is normal that allowing a program deletes its violation, so the
+ * warning lists only the violations that may be evidence of an attack.
+ * @param copies the copies of the cluster policy, if the update applies in all namespaces
  */
-async function warnOfRecords(
-  { reader }: Connection,
+function warnOfLostViolations(
   source: RuleSource,
   edited: KubeObject,
-  reach: 'namespace' | 'all',
-): Promise<Note[]> {
-  const { name } = source.handle;
-  const managed = reach === 'all' ? await listCopies(reader, name) : undefined;
+  copies: readonly WorkloadPolicy[] | undefined,
+): Note[] {
   const { spec } = toChangedPolicy(source, edited, 'namespace').policy;
-  const lost = managed
-    ? findLostCopies(managed, name, () => clusterPolicyOf(edited))
+  const lost = copies
+    ? findLostCopies(copies, source.handle.name, () => clusterPolicyOf(edited))
     : findLost(source.policy, spec);
-  const changes = managed
-    ? listCopyChanges(managed, clusterPolicyOf(edited))
-    : [[source.policy, spec] as const];
-  return [...describeLost(findEvidence(lost, spec)), ...(await warnOfChanges(reader, changes))];
+  return describeLost(findEvidence(lost, spec));
 }
 
 /**

@@ -48,7 +48,8 @@ import { describeSuggestions } from '../../views/advice/shell-suggestions.ts';
 import { describeAllowingById, fromViolationsCommand } from '../../views/advice/violation-remedies.ts';
 import { followsDefault, type Need, toChanges } from '../../rules/needs.ts';
 import { adviseNow, findShellSuggestions } from '../../advice/present-advice.ts';
-import { withImageReasons } from '../../model/namespace-reader.ts';
+import { withImageReasons, PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
+import { isSessionShell } from '../../forecast/exec-roles.ts';
 
 const NO_RULE = 'no rule can allow it';
 const ALLOW_ANY_COMMAND = 'To allow the shell for every command, including an injected one:';
@@ -159,9 +160,9 @@ function createChoiceFilter(
 /** The edits of one policy's rules that allow the violations which the user has selected, and the messages to print. */
 interface Resolution {
   readonly changes: readonly RuleChange[];
-  /** The selected violations that are still not allowed after `changes`. */
+  /** The selected violations that are still not allowed after `changes`, and that make the command fail. */
   readonly left: readonly ViolationRecord[];
-  /** Says why each of those violations is not allowed, unless `notes` lists its shell command for a review. */
+  /** Says why each violation is not allowed, unless `notes` lists its shell command for a review. */
   readonly unresolved: readonly Prose[];
   readonly hints: readonly string[];
   readonly notes: readonly Note[];
@@ -193,6 +194,7 @@ async function resolveViolations(
     hint === undefined ? [] : `${exec.containerName}: ${hint}`,
   );
   const unapplied = outcomes.flatMap(({ step, applied }) => (applied === undefined ? step : []));
+  const left = unapplied.map(({ exec }) => exec);
   const suspected = choice.place === '--from-violations' ? findSuspectedCommands(unapplied) : [];
   const reviewed = new Set(suspected.flatMap(({ left }) => left.map(({ entry }) => entry)));
   const others = outcomes.filter(({ step }) => step.entry === undefined || !reviewed.has(step.entry));
@@ -201,9 +203,20 @@ async function resolveViolations(
     hints: [...hints, ...describeImageScopes(execs, changes)],
     notes: [...adviseOnRest(others, choice), ...warnOfLeftCommands(suspected)],
     unresolved: listObstacles(others),
-    left: unapplied.map(({ exec }) => exec),
+    left: choice.ids.length > 0 ? left : await withoutSessionShells(client, namespace, left),
     suspicious: [...new Set(outcomes.flatMap((each) => describeSuspicion(each) ?? []))],
   };
+}
+
+/** Leaves out the shells that users started with `kubectl exec`, because the workload runs without them. */
+async function withoutSessionShells(
+  client: ApiClient,
+  name: string,
+  records: readonly ViolationRecord[],
+): Promise<readonly ViolationRecord[]> {
+  if (records.every(({ origin }) => origin !== 'exec')) return records;
+  const namespace = await readNamespace(client, name, PODS_AND_OBJECTS);
+  return records.filter((each) => !isSessionShell(namespace, each));
 }
 
 /**

@@ -3,6 +3,7 @@ import {
   isSameScope,
   withdrawSettings,
   settingsIn,
+  isTemporaryMonitor,
 } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -23,12 +24,11 @@ import {
   namespacedExceptions,
   toExceptionChange,
 } from '../../rules/policy-exceptions.ts';
-import { listCopyChanges, warnOfChanges } from '../denial-preview.ts';
 import { describeWithdrawal } from '../../views/exceptions/withdrawal-effect.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { listCopies } from '../../cluster/policy-lookup.ts';
-import { findEntrypointHarm } from './entrypoint-refusal.ts';
+import { listCopyChanges, toSpecChange } from '../changes.ts';
 
 /** A request to remove paths or other rules from certain exceptions, such as the exceptions for one workload. */
 export interface Withdrawal {
@@ -122,18 +122,13 @@ export async function planExceptionRemoval(
   if (part === 'trial') effect = `${harmless} until the trial is adopted.`;
   const copies = namespace === undefined ? await listCopies(reader, name, exception.namespace) : undefined;
   if (copies?.length === 0) effect = `${harmless}, because the policy does not apply there.`;
-  const changes =
+  const policies =
     namespace === undefined
-      ? listCopyChanges(copies ?? [], clusterPolicyOf(edited))
-      : [[policyOf(object), policyOf(edited).spec] as const];
-  const notes = [effect, ...(await warnOfChanges(reader, changes))];
-  // `policy protect --workload` removes such an exception too, and refuses to if a container could then not start.
-  let harm: PluginError | undefined;
-  if (exception.mode === 'monitor' && exception.until === undefined)
-    for (const [policy, next] of changes) harm ??= await findEntrypointHarm(reader, policy, next);
+      ? listCopyChanges(copies ?? [], { before: clusterPolicyOf(object), after: clusterPolicyOf(edited) })
+      : [toSpecChange(policyOf(object), policyOf(edited).spec)];
   return {
-    notes,
-    harm,
+    notes: [effect],
+    changes: { reader, policies, isPause: isTemporaryMonitor(exception) },
     steps: [{ write: async () => await target.update(change), ...reporting('Withdrew', 'withdraw', what) }],
   };
 }

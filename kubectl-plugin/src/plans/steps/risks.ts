@@ -121,8 +121,8 @@ function findRecorded(denials: readonly Denial[]): ForecastDenial | undefined {
       workloadTitle: denial.workload.title,
     };
     if (denial.source === 'violation') return found;
-    if (denial.source === 'learning' && denial.role !== 'session' && denial.certainty === 'certain')
-      return { ...found, proposal: denial.proposal };
+    if (denial.source !== 'learning' || denial.role === 'session' || denial.certainty !== 'certain') continue;
+    if (denial.proposal !== undefined) return { ...found, proposal: denial.proposal };
   }
   return undefined;
 }

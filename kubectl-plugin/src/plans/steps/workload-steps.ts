@@ -27,6 +27,9 @@ import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { ADDED_DEFAULT_RULES, findMissingDefaultRules } from '../policies/default-rules.ts';
 import type { Step } from './step.ts';
+import { toSpecChange } from '../changes.ts';
+import { wasDeniedBefore } from '../policies/enforced-mark.ts';
+import type { Accepted } from '../refusal.ts';
 
 /**
  * One action for a workload. `create` writes a policy that denies shells, `restrict` adds rules on callers and arguments
@@ -80,6 +83,8 @@ interface StepOptions {
   readonly ignoresGaps?: boolean;
   /** Set by `--restrict`: adds rules on callers and arguments to the new or existing policy. */
   readonly restricts?: boolean;
+  /** A workload whose entrypoint would be denied is left out, unless the user has accepted that in its namespace. */
+  readonly accepted?: Accepted | undefined;
 }
 
 /** Returns whether the selector matches the labels of the workload object itself, and not those of its pods. */
@@ -114,7 +119,7 @@ export function findStep(
 function findModeStep(workload: WorkloadDetails, mode: PolicyMode, options: StepOptions): WorkloadStep {
   const step = findMonitorStep(workload, options);
   if (mode === 'monitor' || step?.kind === 'manual') return step;
-  if (step === undefined) return findProtectStep(workload);
+  if (step === undefined) return findProtectStep(workload, options);
   const reason = step.actions.includes('wait')
     ? 'the rollout of the workload is not complete'
     : 'the workload must first run in monitor mode';
@@ -366,7 +371,7 @@ function findRolloutStep(
   return hasOldPods || (progress.isReported && isRolling) ? automatic(['wait'], metadata.name) : undefined;
 }
 
-function findProtectStep(workload: WorkloadDetails): WorkloadStep {
+function findProtectStep(workload: WorkloadDetails, { accepted }: StepOptions): WorkloadStep {
   const { row, own } = workload;
   if (own === undefined || own.spec.mode === 'protect') return undefined;
   const { metadata } = own;
@@ -384,8 +389,11 @@ function findProtectStep(workload: WorkloadDetails): WorkloadStep {
       kind: 'violations',
     });
   // An acknowledgement accepts that a program will be denied. But without its entrypoint, a container cannot start.
-  const entrypoint = forecastViolations(own, workload).find(stopsContainer)?.exec;
-  if (entrypoint !== undefined) {
+  const change = toSpecChange(own, { ...own.spec, mode: 'protect' });
+  const entrypoint = forecastViolations(own, workload).find(
+    (each) => stopsContainer(each) && !wasDeniedBefore(each, change),
+  )?.exec;
+  if (entrypoint !== undefined && accepted?.entrypoints?.includes(metadata.namespace) !== true) {
     const reason = `protect mode would deny the entrypoint ${entrypoint.executablePath}, so allow it, or run "policy protect --yes" if the container no longer uses it`;
     return manual(reason, { kind: 'showPolicy', policy: metadata.name });
   }

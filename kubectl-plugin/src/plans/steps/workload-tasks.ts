@@ -144,11 +144,13 @@ function describeFinding(finding: Denial): string {
       return `${use} files of the host, according to the pod spec.`;
     case 'spec':
       return `${use} ${executablePath} from volume ${finding.volume}, according to the pod spec.`;
+    case 'hook':
     case 'entrypoint':
+      return `${use} ${executablePath}, according to the pod spec.`;
     case 'violation':
       return `${use} ${executablePath}, according to a recorded violation.`;
     case 'learning':
-      return `${use} ${executablePath}, according to the workload's proposal.`;
+      return `${use} ${executablePath}, according to the workload's ${finding.proposal === undefined ? 'own policy' : 'proposal'}.`;
   }
 }
 
@@ -228,14 +230,16 @@ function describeAdvice(finding: Denial, step: Advice): TaskAdvice[] {
     return [...signs, ...adviseOnNeed([step], 'preview', listAllowCommands([step], 'preview'))];
   if (finding.source === 'learning') {
     // This finding comes from learning. `explain` takes the recorded facts about a file from violations, so suggest
-    // `proposal review`, which shows what was learned.
+    // `proposal review`, which shows what was learned, or after the promotion `policy show`.
+    const { proposal, promotedTo = '' } = finding;
+    const words = proposal === undefined ? ['policy', 'show', promotedTo] : ['proposal', 'review', proposal];
     const text =
       'No rule can be suggested yet, because the program was only seen during learning. Let the workload start the program in monitor mode, and then run "protect" with --dry-run again to get a suggested rule. To see what was learned:';
     return [
       ...signs,
       {
         text,
-        commands: [plugin`proposal review ${finding.proposal} -n ${namespace}`],
+        commands: [plugin`${words} -n ${namespace}`],
         showsEvidence: true,
       },
     ];

@@ -24,7 +24,6 @@ import {
 } from '../../cluster/objects.ts';
 import { shortList } from '../../output/named.ts';
 import { toTemporaryChange } from '../../rules/policy-exceptions.ts';
-import { type PolicyChange, warnOfChanges } from '../denial-preview.ts';
 import { type Plan, reporting, saying, type Wait, type Write } from '../plan.ts';
 import { toCopyChange, toUpdatedCopy } from '../policy-copies.ts';
 import { clusterWords } from '../policies/namespace-policy.ts';
@@ -35,6 +34,7 @@ import { withoutFutileWaits } from './break-glass.ts';
 import { findRemainingDenials } from './remaining-denials.ts';
 import { type MonitorRequest, toOpening } from './monitor-request.ts';
 import { describeCopyPermission } from './policy-opening.ts';
+import { toSpecChange } from '../changes.ts';
 
 const PARALLEL_COPIES = 10;
 
@@ -79,10 +79,7 @@ export async function planClusterPause(
       : { write, ...reporting('Ended', 'end', `the temporary monitor mode of ${title}`) };
   const copies = (await listCopies(reader, name)) ?? [];
   return await withoutFutileWaits(reader, {
-    notes: await warnOfChanges(
-      reader,
-      copies.map((copy): PolicyChange => [copy, update(copy).spec]),
-    ),
+    changes: { reader, policies: copies.map((copy) => toSpecChange(copy, update(copy).spec)), isPause: true },
     // An earlier run may have been interrupted, so update the copies even if the cluster policy is unchanged.
     steps: [report, ...following],
   });

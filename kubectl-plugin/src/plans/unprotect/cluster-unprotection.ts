@@ -20,6 +20,7 @@ import {
   type ObjectHandle,
   POLICIES,
   withSpec,
+  clusterPolicyOrOutlineOf,
 } from '../../cluster/objects.ts';
 import { counted, shortList } from '../../output/named.ts';
 import { isControllerDown } from '../../cluster/components.ts';
@@ -35,6 +36,7 @@ import { findRemainingDenials } from './remaining-denials.ts';
 import type { ClusterReader } from '../../cluster/cluster-reader.ts';
 import { listCopies, listPolicies } from '../../cluster/policy-lookup.ts';
 import { withMarkForPause } from '../policies/enforced-mark.ts';
+import { listClusterChanges } from '../policies/cluster-changes.ts';
 
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
 const CONFIRMATION_MS = 30_000;
@@ -85,7 +87,11 @@ export async function planClusterRelease(
   const release = { target, existing, outage: isDown ? { steps: outageSteps } : undefined };
   const plan =
     mode === undefined ? await planClusterDeletion(reader, release) : planClusterMonitoring(release);
-  return { ...plan, notes: [...notes, ...(plan.notes ?? [])], ...checked };
+  // After the deletion, another cluster policy can take over the namespaces of this one.
+  const stored = mode === undefined ? all.map(clusterPolicyOrOutlineOf) : [];
+  const remaining = stored.filter(({ metadata }) => metadata.name !== name);
+  const changes = { reader, policies: (await listClusterChanges(reader, stored, remaining)) ?? [] };
+  return { ...plan, changes, notes: [...notes, ...(plan.notes ?? [])], ...checked };
 }
 
 function planClusterMonitoring({ target, existing, outage }: ClusterRelease): Plan {

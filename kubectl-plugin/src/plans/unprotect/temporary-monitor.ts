@@ -32,9 +32,9 @@ import { findMissingCopies } from './missing-copies.ts';
 import { saying, toWarnings, type Plan, tryingAll } from '../plan.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNow } from '../../base/cluster-clock.ts';
-import { type PolicyChange, warnOfChanges } from '../denial-preview.ts';
 import { type MonitorRequest, type Opening, toOpening } from './monitor-request.ts';
 import { listTasks, PolicyOpening } from './policy-opening.ts';
+import { type PolicyChange, toSpecChange } from '../changes.ts';
 
 /**
  * A namespace or a workload whose temporary monitor mode is to be started or ended, and the policies that apply to it.
@@ -121,7 +121,7 @@ export async function planTemporaryMonitor(
           (each) => isTemporaryMonitor(each) && isSameScope(each, place),
         );
         const exceptions = (policy.spec.exceptions ?? []).filter((_, index) => !isEnded[index]);
-        closed.push([policy, { ...policy.spec, exceptions }]);
+        closed.push(toSpecChange(policy, { ...policy.spec, exceptions }));
       }
       const others = openings.filter((each) => !isSameScope(each, place));
       notes.push(...others.flatMap((each) => describeOther(policy, each, { ...place, ...opening }) ?? []));
@@ -154,7 +154,8 @@ export async function planTemporaryMonitor(
     );
   };
   return {
-    notes: [...toWarnings(notes), ...(await warnOfChanges(connection.reader, closed))],
+    notes: toWarnings(notes),
+    changes: { reader: connection.reader, policies: closed, isPause: true },
     // Send all writes before the first wait, so that a slow node does not delay stopping the denials elsewhere.
     steps: [
       ...tryingAll([

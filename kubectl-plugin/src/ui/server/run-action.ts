@@ -66,6 +66,8 @@ export async function runAction(
   const options = {
     ...PROTECTING,
     asks: 'never',
+    // The page offers the confirmation only after a successful preview, so a harmful change must already fail there.
+    refusesDryRun: true,
     waits,
     dryRun: phase.kind === 'preview' ? 'server' : 'none',
   } as const;
@@ -74,8 +76,6 @@ export async function runAction(
   const shortfall: string[] = [];
   try {
     for await (const plan of makePlans(connection, action, terminal)) {
-      // The page offers the confirmation only after a successful preview, so a harmful change must already fail here.
-      if (plan.harm) throw plan.harm;
       ({ table } = plan);
       // The actions `allow` and `acknowledge` have one plan for each policy. Drop the notes of the earlier plans, so
       // that a failure is shown only with the notes of the plan that failed.

@@ -16,6 +16,7 @@ const HEADINGS = {
     'protect mode will deny the following programs and shell commands. If an application needs one that was reported, "violations" shows how to allow it.',
   uncertain:
     'it is not known whether protect mode will deny the following programs and shell commands, because they were not recorded in full:',
+  hook: 'protect mode may deny the following programs of probes and lifecycle hooks. The policy does not allow them under these names, but a name can be a symbolic link to an allowed program:',
 } as const;
 
 /**
@@ -31,9 +32,10 @@ export function warnOfDenials(denials: readonly Denial[]): Warning[] {
   );
   const byHeading = Object.groupBy(caused, (each) => {
     if (entrypoints.has(fileOf(each))) return 'entrypoint';
+    if (each.source === 'hook') return 'hook';
     return each.certainty === 'certain' ? 'certain' : 'uncertain';
   });
-  return (['entrypoint', 'certain', 'uncertain'] as const).flatMap((kind) => {
+  return (['entrypoint', 'certain', 'uncertain', 'hook'] as const).flatMap((kind) => {
     const some = byHeading[kind];
     return some === undefined ? [] : { warning: HEADINGS[kind], details: listByPlace(some).map(indentLine) };
   });
@@ -93,4 +95,11 @@ function describeDenials(denials: readonly Denial[]): Line[] {
   for (const { exec } of denials.filter(hasCommand))
     lines.push(toShellCommandLine(`${shellCommandOf(exec) ?? ''}${exec.argumentsTruncated ? '…' : ''}`));
   return lines;
+}
+
+/**
+ * Returns the warning that the plugin cannot preview the denials. `cause` says why a policy or status is unreadable.
+ */
+export function describeUnknownDenials(cause: string): string {
+  return `it is not known what protect mode denies, because ${cause}`;
 }

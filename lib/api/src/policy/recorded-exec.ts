@@ -92,6 +92,12 @@ export function decideRecorded(rules: EffectiveRules, exec: RecordedExec, steps?
   return withRecordedReason(decide(rules, toRecordedAttempt(exec), undefined, steps), exec);
 }
 
+/** Returns {@link decideRecorded} for one exec that is decided under many rules. The record is converted only once. */
+export function prepareRecorded(exec: RecordedExec): (rules: EffectiveRules) => Decision {
+  const attempt = toRecordedAttempt(exec);
+  return (rules) => withRecordedReason(decide(rules, attempt), exec);
+}
+
 /**
  * Decides whether several policies together would allow a recorded exec. Facts that the record lacks are filled in as
  * in {@link decideRecorded}.

@@ -200,6 +200,11 @@ function* resolveIn(spec: WrittenRules, { workload, image }: Scope, container: s
   return yield* resolveInSteps(spec, subject, AFTER_ALL_ENDS);
 }
 
+/** Whether the rules that a container has `later` may forbid an exec that its `earlier` rules allow, whatever the modes. */
+export function areRulesStricter(earlier: EffectiveRules, later: EffectiveRules): boolean {
+  return compareRules(earlier, later) !== 'nothing';
+}
+
 function compareRules(earlier: EffectiveRules, later: EffectiveRules): Narrowing {
   if (!later.isRestricted) return 'nothing';
   return earlier.isRestricted ? compareSettings(earlier.executables, later.executables) : 'shells';
