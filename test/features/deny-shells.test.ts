@@ -319,7 +319,8 @@ describe('generate workload --deny-shells', () => {
     const container = { name: 'app', image: EXAMPLE_IMAGE, command, livenessProbe: { exec: { command } } };
     const template = { metadata: { labels: { [POLICY_LABEL]: 'web' } }, spec: { containers: [container] } };
     const web = writeTestFile('web.json', JSON.stringify({ ...toDeployment('web'), spec: { template } }));
-    const run = (words: string[]) => runPlugin(words, { connect: () => createMemoryApi().client });
+    const run = (words: string[]) =>
+      runPlugin(words, { connect: () => createMemoryApi().client, answer: undefined });
     const generated = await run(['generate', 'workload', '-f', web, '--deny-shells']);
     const policy = writeTestFile('policy.yaml', generated.stdout);
     const image = await writeImage([BASE_FILES]);
