@@ -32,7 +32,7 @@ import { parseOutputFormat, printObjects, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
 import { summarizeProposal } from '../review/proposal-summary.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
-import { fetchPodCounts, listPodSpecs } from '../model/namespace-reader.ts';
+import { fetchPodCounts, fetchScheduledPolicies, listPodSpecs } from '../model/namespace-reader.ts';
 
 interface Listing {
   readonly client: ApiClient;
@@ -83,8 +83,12 @@ const policyColumns: Columns = async ({ client, namespace, objects, now }) => {
   const counts = objects.length === 0 ? undefined : await fetchPodCounts(client, namespace);
   const podsOf = ({ metadata: { namespace: own = '', name } }: Stored) =>
     counts === undefined ? '<unknown>' : String(counts.get(toPolicyKey({ namespace: own, name })) ?? 0);
+  const hasIdle = objects.some((each) => podsOf(each) === '0');
+  const scheduled = hasIdle ? await fetchScheduledPolicies(client, namespace, objects) : undefined;
   const stateOf = (policy: Stored): string => {
     const phase = textOf(statusOf(policy).phase);
+    const { namespace: own = '', name } = policy.metadata;
+    if (scheduled?.has(toPolicyKey({ namespace: own, name })) === true) return phase;
     return phase === 'Ready' ? toUsage(phase, Number(podsOf(policy))).state : phase;
   };
   const managerOf = (policy: Stored) => storedManagerOf(policy) ?? '';

@@ -1,7 +1,7 @@
 // Fetches the objects from which namespace.ts builds its model.
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { type PolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { isCustomKind, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
@@ -25,7 +25,7 @@ import {
   type TypedResource,
 } from '../cluster/objects.ts';
 import { readPodOwners } from '../cluster/pod-owners.ts';
-import { type WorkloadResource, WORKLOADS } from '../cluster/workloads.ts';
+import { CRON_JOBS, type WorkloadResource, WORKLOADS } from '../cluster/workloads.ts';
 import type { WorkloadContainer } from '../evidence/narrow-scope.ts';
 import { findContainerEvents, withGateRefusals } from './container-events.ts';
 import { Namespace, type NamespaceContents, type PlacedContainer, refOfProposal } from './namespace.ts';
@@ -222,6 +222,23 @@ export async function fetchPodCounts(
         .filter(({ isBound }) => isBound),
     )
   );
+}
+
+/** Returns those of these policies that the next pod of a CronJob will use, as far as the user may list CronJobs. */
+export async function fetchScheduledPolicies(
+  client: ApiClient,
+  namespace: string | undefined,
+  policies: readonly KubeObject[],
+): Promise<ReadonlySet<PolicyKey>> {
+  const cronJobs = (await listObjects(client, CRON_JOBS, namespace).catch(ignoreForbidden)) ?? [];
+  const { all } = toNamespaces({
+    policies,
+    objects: cronJobs.map((each) => toWorkloadObject(each, CRON_JOBS)),
+  });
+  const keys = all.flatMap((each) =>
+    Array.from(each.scheduledPolicies, (name) => toPolicyKey({ namespace: each.name, name })),
+  );
+  return new Set(keys);
 }
 
 /**

@@ -4,6 +4,7 @@ import { readController, repositoryOfRecord } from '@runtime-enforcer/api/resour
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import {
   isCustomKind,
+  isSameWorkload,
   type PodWorkload,
   workloadOfProposal,
   type WorkloadReference,
@@ -18,7 +19,7 @@ import { errorsOf, isParsed, PROPOSALS } from '../cluster/objects.ts';
 import { findWorkloadOf, type PodOwners, toOwnerKey } from '../cluster/pod-owners.ts';
 import { containerNames, WORKLOADS } from '../cluster/workloads.ts';
 import { findImageReason, type WorkloadContainer, type WorkloadOrigin } from '../evidence/narrow-scope.ts';
-import { assessPods, type PodAndState } from './pod-protection.ts';
+import { assessPods, policyNamesOf, type PodAndState } from './pod-protection.ts';
 import { isPartOfOwner, toWorkloadKey, Workload, type WorkloadParts } from './workload.ts';
 import type { WorkloadObject } from './workload-object.ts';
 
@@ -119,6 +120,15 @@ export class Namespace {
   /** All pods, followed by the pod templates of all {@link objects}. */
   get specs(): readonly Pod[] {
     return [...(this.pods ?? []), ...this.objects.map(({ template }) => template)];
+  }
+
+  /** The names of the policies that the next pod of a CronJob will use. Such a policy has no pod between two runs. */
+  get scheduledPolicies(): ReadonlySet<string> {
+    const cronJobs = this.objects.filter(({ kind }) => kind === 'CronJob');
+    const applied = this.statesOf(cronJobs.map(({ template }) => template)).flatMap(policyNamesOf);
+    const bindsCronJob = ({ spec: { binding } }: WorkloadPolicy): boolean =>
+      binding.autoBind && cronJobs.some((each) => binding.workload && isSameWorkload(binding.workload, each));
+    return new Set([...applied, ...this.policies.filter(bindsCronJob).map(({ metadata }) => metadata.name)]);
   }
 
   /** Returns the workload with this kind and name. If nothing is known about it, the result has no object or pods. */

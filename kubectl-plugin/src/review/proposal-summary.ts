@@ -1,4 +1,4 @@
-import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
+import { type ContainerCoverage, learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns } from './pattern-review.ts';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
 import { CONCERN_MESSAGES, ruleWarnings } from './proposal-messages.ts';
@@ -7,6 +7,9 @@ import { isLauncher } from '@runtime-enforcer/api/shell/known-programs';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { descendantsOf } from './proposal-conditions.ts';
+import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
+import { entriesOf } from '@runtime-enforcer/api/resources/rule-settings';
+import { listedPaths } from '@runtime-enforcer/api/learning/learned-paths';
 
 /**
  * Summarizes the findings of `proposal review` in a few words each. A proposal with any finding should be reviewed.
@@ -17,6 +20,9 @@ export function summarizeProposal(proposal: WorkloadPolicyProposal, podSpec: unk
   const containers = learningCoverage(proposal, podSpec);
   const gaps: string[] = [];
   if (containers.length === 0 || containers.some(({ startSeen }) => !startSeen)) gaps.push('no start seen');
+  const isEmpty = ({ containerName, startSeen }: ContainerCoverage): boolean =>
+    startSeen && allowsNothing(proposal.spec.rulesByContainer.get(containerName)?.executables);
+  if (containers.some(isEmpty)) gaps.push('no program allowed');
   if (containers.some(({ full }) => full)) gaps.push('full');
   if (containers.some(({ missingCommands }) => missingCommands.length > 0))
     gaps.push('probe or hook not seen');
@@ -49,4 +55,9 @@ export function summarizeProposal(proposal: WorkloadPolicyProposal, podSpec: unk
     /** The signs that the proposal may allow too much. */
     concerns,
   };
+}
+
+function allowsNothing(rules: ExecutableRules | undefined): boolean {
+  if (rules === undefined || rules.imageFiles === 'All') return false;
+  return listedPaths(rules).length + entriesOf(rules, 'allowedPatterns').length === 0;
 }

@@ -286,6 +286,10 @@ describe('a cluster policy', () => {
     await see(remaining, page.locator('.toast.amber'));
     await inspect('still-denying');
     expect(await get(policy)).toHaveProperty('spec.mode', 'monitor');
+
+    await page.reload();
+    await press('deploy-', page.getByRole('group', { name: 'Other policies that still deny programs' }));
+    await see('Switch to monitor');
   });
 
   it('keeps its trial through a switch to monitor mode and back, until the trial is adopted', async () => {

@@ -76,6 +76,25 @@ describe('a cluster policy', () => {
     await page.getByRole('button', { name: 'Enforce own allow-list of Deployment/web' }).waitFor();
   });
 
+  it('leaves every column of the workloads visible in the windows of laptops', async () => {
+    const { page } = await open();
+    const shell = page.getByRole('columnheader', { name: 'Shell' });
+    for (const width of [1_152, 1_280, 1_376, 1_440]) {
+      await page.setViewportSize({ width, height: 800 });
+      const card = await page.getByRole('group', { name: 'Workloads', exact: true }).boundingBox();
+      const column = await shell.boundingBox();
+      if (!card || !column) expect.fail();
+      expect(column.x + column.width, `${width} px`).toBeLessThanOrEqual(card.x + card.width);
+    }
+  });
+
+  it('shows the next page of the workloads from its first row', async () => {
+    const { page, see, press } = await open();
+    await press('Next', page.getByRole('navigation', { name: 'Pages' }));
+    await see('Page 2 of 4');
+    expect(await isOnScreen(page.locator('tbody tr').first())).toBe(true);
+  });
+
   it('is one row of the policies, and shows all its exceptions', async () => {
     const { plane, browser } = example();
     const own = { ...READ_POLICIES, resources: ['clusterworkloadpolicies'], verbs: ['*'] };

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { DEPLOYMENTS, violation, violationStatus } from '../../harness/plugin/cluster-contents.ts';
 import { patch } from './company-additions.ts';
 import { useExample } from './example-cluster.ts';
-import { findOptions, visit, type Visitor } from './visitor.ts';
+import { findOptions, type Visitor, visitView } from './visitor.ts';
 
 const CHECKED = 'Checked with a dry run.';
 const PENDING = 'acknowledgement pending';
@@ -13,12 +13,7 @@ const PENDING = 'acknowledgement pending';
 const example = useExample();
 
 async function open(route: string): Promise<Visitor> {
-  const visitor = await visit(example().browser, example().ui.url);
-  await visitor.see(/ of \d+ workloads/);
-  const overview = await visitor.page.locator('main h1').elementHandle();
-  await visitor.page.evaluate(`location.hash = ${JSON.stringify(route)}`);
-  await overview.waitForElementState('hidden');
-  return visitor;
+  return await visitView(example().browser, example().ui.url, route);
 }
 
 describe('an acknowledgement', () => {

@@ -105,6 +105,16 @@ export async function visit(browser: Browser, url: string): Promise<Visitor> {
   };
 }
 
+/** Opens the page, goes to another view than the overview, and waits until that view has arrived. */
+export async function visitView(browser: Browser, url: string, route: string): Promise<Visitor> {
+  const visitor = await visit(browser, url);
+  await visitor.see(/ of \d+ workloads?|Every workload/);
+  const overview = await visitor.page.locator('main h1').elementHandle();
+  await visitor.page.evaluate(`location.hash = ${JSON.stringify(route)}`);
+  await overview.waitForElementState('hidden');
+  return visitor;
+}
+
 /** Returns the lines of a dialog that name an option of the command line, other than in a command to paste. */
 export async function findOptions(dialog: Locator): Promise<string[]> {
   const texts = await dialog.locator('p').allTextContents();

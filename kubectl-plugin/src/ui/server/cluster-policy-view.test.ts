@@ -20,6 +20,8 @@ const managed = (namespace: string, more: Partial<PolicyRow> = {}): PolicyRow =>
   rollout: 'ready',
   reach: '',
   pods: 2,
+  pausedWorkloads: 0,
+  isScheduled: false,
   violations: 1,
   ...more,
 });

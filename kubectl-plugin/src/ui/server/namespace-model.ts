@@ -101,6 +101,7 @@ export function toNamespaceModel(
     implicit: [clusterWide, namespaceWide, namespaceDefault].filter((each) => each !== undefined),
     /** The number of pods that use each policy, or undefined if the user may not see pods. */
     podCounts: contents.pods && countPodsByPolicy(judged),
+    scheduledPolicies: contents.scheduledPolicies,
     violations: groupViolations(
       policies.filter(isReadable).map((policy) => markVolumes(contents, policy)),
       contents.pods && new Map(pods.map((pod) => [pod.metadata.name, pod])),

@@ -43,6 +43,9 @@ import { describeEffects, describeSwitches } from './rule-effects.ts';
 import type { ViolationGroup } from './violation-groups.ts';
 import { reportingOf, toViolationPage } from './violation-view.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { earlier, later } from '@runtime-enforcer/api/schema/timestamp';
+import { isSameWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
 
 const UNREPORTED = prose`No node has reported this policy yet. If this message stays, run ${plugin`doctor`}.`;
 
@@ -52,14 +55,18 @@ const UNREPORTED = prose`No node has reported this policy yet. If this message s
  */
 export interface PolicyRow extends ObjectRef {
   readonly mode: PolicyMode;
-  /** The end of the temporary monitor mode, if the whole policy is in one. */
+  /** The time at which the policy denies again, if temporary monitor mode covers the policy or all its workloads. */
   readonly pausedUntil?: string | undefined;
+  /** The number of the policy's workloads that are in temporary monitor mode. */
+  readonly pausedWorkloads: number;
   readonly role: PolicyRole;
   readonly rollout: ReturnType<typeof rolloutOf>;
   /** A phrase that says how widely the policy is loaded, such as `on 2 of 3 nodes`. It is empty if that is unknown. */
   readonly reach: string;
   /** The number of pods that use the policy, or undefined if the user may not see pods. */
   readonly pods: number | undefined;
+  /** Whether the next pod of a CronJob will use the policy. */
+  readonly isScheduled: boolean;
   /** The name of the cluster policy, if this policy is a cluster policy or its copy in a namespace. */
   readonly managedBy: string | undefined;
   /** The number of active violations, or null if the policy's status cannot be read. */
@@ -88,9 +95,20 @@ export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page
       page,
     ),
     unbound: rows.filter(({ unboundPolicy }) => unboundPolicy === metadata.name),
-    denied: listDeniedFiles(forecastSwitch(model.namespace, policy)),
+    ...listForecast(policy, model),
     acknowledged: status?.acknowledgedViolations ?? [],
     exceptions: listOwnExceptions(policy, model),
+  };
+}
+
+/** Lists the files that the policy denies in protect mode, and separately those for which that is not known. */
+function listForecast(policy: WorkloadPolicy, { namespace }: NamespaceModel) {
+  const denials = forecastSwitch(namespace, policy);
+  const certain = denials.filter(({ certainty }) => certainty === 'certain');
+  const listed = new Set(certain.map(({ exec }) => pathKey(exec)));
+  return {
+    denied: listDeniedFiles(certain),
+    undecided: listDeniedFiles(denials.filter(({ exec }) => !listed.has(pathKey(exec)))),
   };
 }
 
@@ -170,7 +188,8 @@ function toRulesView(container: string, rules: ContainerRules) {
   };
 }
 
-export function toPolicyRow(policy: WorkloadPolicy, { podCounts, outage }: NamespaceModel): PolicyRow {
+export function toPolicyRow(policy: WorkloadPolicy, model: NamespaceModel): PolicyRow {
+  const { podCounts, outage, scheduledPolicies } = model;
   const { metadata, spec, status } = policy;
   const { successfulNodes = 0, totalNodes = 0 } = status ?? {};
   const managedBy = managerOf(policy);
@@ -178,7 +197,7 @@ export function toPolicyRow(policy: WorkloadPolicy, { podCounts, outage }: Names
     namespace: metadata.namespace,
     name: metadata.name,
     mode: spec.mode,
-    pausedUntil: findPauseEnd(spec.exceptions),
+    ...describePauses(policy, model),
     role: roleOf(policy),
     rollout: outage === undefined ? rolloutOf(policy) : 'notConfirmed',
     reach:
@@ -186,17 +205,38 @@ export function toPolicyRow(policy: WorkloadPolicy, { podCounts, outage }: Names
         ? ''
         : `on ${isReported(policy) ? successfulNodes : 0} of ${counted(totalNodes, 'node')}`,
     pods: podCounts === undefined ? undefined : (podCounts.get(toPolicyKey(metadata)) ?? 0),
+    isScheduled: scheduledPolicies.has(metadata.name),
     managedBy,
     violations: statusErrorOf(policy) === undefined ? (status?.violations.length ?? 0) : null,
   };
 }
 
-/** Returns the end of the temporary monitor mode that suspends a whole policy now, if there is one. */
-function findPauseEnd(exceptions: readonly PolicyException[] = []): string | undefined {
+function describePauses(
+  { metadata, spec }: WorkloadPolicy,
+  { rows }: NamespaceModel,
+): Pick<PolicyRow, 'pausedUntil' | 'pausedWorkloads'> {
+  const { mode, exceptions = [] } = spec;
+  if (mode !== 'protect' || !exceptions.some(isTemporaryMonitor)) return { pausedWorkloads: 0 };
+  const users = rows.filter(({ policies }) => policies.some(({ name }) => name === metadata.name));
+  const ends = users.flatMap((workload) => findPauseEnd(exceptions, workload) ?? []);
+  const isAllPaused = ends.length > 0 && ends.length === users.length;
+  return {
+    pausedUntil: isAllPaused ? ends.reduce(earlier) : findPauseEnd(exceptions),
+    pausedWorkloads: ends.length,
+  };
+}
+
+/** Returns the end of the temporary monitor mode that now suspends a whole policy, or suspends it for `workload`. */
+function findPauseEnd(
+  exceptions: readonly PolicyException[],
+  workload?: WorkloadReference,
+): string | undefined {
+  const isOwn = (each: PolicyException): boolean =>
+    isWholeScopeMonitor(each) && !!each.workload && !!workload && isSameWorkload(each.workload, workload);
   const ends = exceptions
-    .filter((each) => isClusterPause(each) && !hasEnded(each, clusterNowMs()))
+    .filter((each) => (isClusterPause(each) || isOwn(each)) && !hasEnded(each, clusterNowMs()))
     .flatMap(({ until }) => until ?? []);
-  return ends.sort((one, other) => Date.parse(one) - Date.parse(other)).at(-1);
+  return ends.length === 0 ? undefined : ends.reduce(later);
 }
 
 function roleOf(policy: WorkloadPolicy): PolicyRow['role'] {
@@ -253,6 +293,8 @@ export function foldCopies(
       role: 'cluster',
       mode: source?.spec.mode ?? managed[0]?.mode ?? 'monitor',
       pausedUntil: source ? findPauseEnd(source.spec.exceptions) : pauseOfAll,
+      pausedWorkloads: sum(managed.map(({ pausedWorkloads }) => pausedWorkloads)) ?? 0,
+      isScheduled: managed.some(({ isScheduled }) => isScheduled),
       rollout,
       reach: `in ${isCopied ? ready : 0} of ${counted(managed.length, 'namespace')}`,
       pods: sum(managed.map(({ pods }) => pods)),
@@ -276,6 +318,7 @@ export function toClusterPolicyView(
   const issues = source?.status?.namespacesWithIssues ?? [];
   const warnings = issues.map(({ namespace, message }) => `namespace ${namespace}: ${message}`);
   if (source !== undefined) warnings.push(...clusterPolicyWarnings(source));
+  const isMonitoring = row.mode === 'monitor' || row.pausedUntil !== undefined;
   return {
     kind: 'cluster' as const,
     policy: row,
@@ -286,7 +329,18 @@ export function toClusterPolicyView(
     trial: source?.spec.trial && toTrialView(row.name, source.spec.trial.executables, models, route),
     exceptions: listClusterExceptions(folded, models, scope),
     managed: toPaged(managed, route.page),
+    /** The other policies that deny programs. They are listed only while the cluster policy is in monitor mode. */
+    stillDenying: toPaged(isMonitoring ? models.flatMap((model) => listDenying(model, row.name)) : [], 0),
   };
+}
+
+/** Returns the policies that deny programs in a workload, apart from the copy of the cluster policy `except`. */
+function listDenying(model: NamespaceModel, except: string): PolicyRow[] {
+  const uses = model.rows.flatMap(({ policies }) => policies);
+  const names = new Set(uses.filter(({ mode }) => mode !== 'monitor').map(({ name }) => name));
+  return model.policies
+    .filter((policy) => names.has(policy.metadata.name) && managerOf(policy) !== except)
+    .map((policy) => toPolicyRow(policy, model));
 }
 
 /** Returns the rules of a cluster policy's trial, and the first page of the trial's violations. */

@@ -221,6 +221,8 @@ function listProposals(model: NamespaceModel) {
       programs: lists.flat().length,
       /** The reasons to review this proposal before promoting it, such as incomplete learning. */
       concerns: [...gaps, ...concerns],
+      /** The number of programs that the proposal's own view warns of. Unlike `concerns`, it includes usual shells. */
+      warnings: reviewProposal(proposal).warnings,
     };
   });
   return rows.sort(comparePlaces);

@@ -102,14 +102,16 @@ export async function runAction(
       error = [`The preview ${cause.message}.`, ...describeFailure(cause.cause)];
     else error = describeFailure(cause);
   }
+  const errorLines = error.flatMap(toPageLines);
   return {
     plan: table,
     output,
-    notes,
+    // A task that fails also prints its error as a note, after the title of the task.
+    notes: notes.filter((note) => !errorLines.some((line) => line !== '' && note.endsWith(line))),
     warnings,
     shortfall,
     ...guarded.writes(),
-    error: error.flatMap(toPageLines),
+    error: errorLines,
   };
 }
 

@@ -179,12 +179,18 @@ function toPolicyList(
   ];
   const rows = matching(all, route.search, (row) => [
     `${row.namespace}/${row.name}`,
-    row.mode,
+    ...listModeWords(row),
     SCOPE_NAMES[row.role],
     ROLLOUT_NAMES[row.rollout],
   ]);
   const offersCluster = scope === '' && all.every(({ role }) => role !== 'cluster');
   return { kind: 'policies' as const, offersCluster, policies: toPaged(rows, route.page) };
+}
+
+/** Returns the words under which a search finds a policy by the modes that are in force now. */
+function listModeWords({ mode, pausedUntil, pausedWorkloads }: PolicyRow): string[] {
+  if (mode === 'protect' && pausedUntil !== undefined) return ['monitor', 'paused'];
+  return pausedWorkloads > 0 ? [mode, 'monitor', 'paused'] : [mode];
 }
 
 function findPolicyView(
@@ -337,9 +343,16 @@ function toWorkloadView(model: NamespaceModel, route: Route) {
     .map(({ podName, nodeName, state, note }) => ({ name: podName, node: nodeName, state, note }))
     .sort((one, other) => STATES.indexOf(one.state) - STATES.indexOf(other.state));
   const violations = model.violations.filter((group) => group.workload === route.name);
+  // During a temporary monitor mode, `allowList` is `monitor` although the workload's own policy is in protect mode.
+  const own = workload.policies.find(({ role }) => role === 'named');
+  const isEnforced = model.policies.some(
+    ({ metadata, spec }) => metadata.name === own?.name && spec.mode === 'protect',
+  );
   return {
     kind: 'workload' as const,
     workload,
+    /** Whether the workload has a proposal or a policy of its own that is not in protect mode yet. */
+    hasAllowListStep: !isEnforced && !['none', 'protect'].includes(workload.allowList),
     violations: toViolationPage(violations, route),
     pods: toPaged(pods, 0),
   };

@@ -119,6 +119,7 @@ export function ActionDialog({ intent, place, isOtherRunning, onClose }: ActionD
             {input.label}
             <input
               value={text}
+              aria-required
               autocomplete="off"
               spellcheck={false}
               onInput={(event) => setText(event.currentTarget.value)}
@@ -147,7 +148,7 @@ export function ActionDialog({ intent, place, isOtherRunning, onClose }: ActionD
             out of date.
           </p>
         )}
-        {failed && <Failure lines={failureLines(failed)} />}
+        {failed && !isRepeated(failed, preview?.outcome) && <Failure lines={failureLines(failed)} />}
         {written.length > 0 && <Written lines={written} />}
         {isComplete && preview && (
           <Preview outcome={preview.outcome} isFolded={intent.isPreviewFolded === true} />
@@ -155,6 +156,7 @@ export function ActionDialog({ intent, place, isOtherRunning, onClose }: ActionD
         <div class="actions decision">
           <span class="muted" role="status">
             {isApplying && `Applying… ${progress}`}
+            {!isComplete && `A ${input.label.toLowerCase()} is required.`}
             {isComplete && !isCurrent && 'Checking with the API server…'}
             {canConfirm &&
               `Checked with a dry run. ${written.length === 0 ? 'Nothing has been changed yet.' : 'Confirm again to continue.'}`}
@@ -206,6 +208,11 @@ function usePreview(action: Action | undefined, attempt: number, delayMs: number
  */
 function isApplicable({ error, plan }: Outcome): boolean {
   return error.length === 0 && plan?.steps.length !== 0;
+}
+
+/** Returns whether the new preview fails with the same error as the attempt before it, and so shows that error. */
+function isRepeated(failed: Outcome, preview: Outcome | undefined): boolean {
+  return failed.error.join('\n') === preview?.error.join('\n');
 }
 
 /** Lists what an action had changed before it failed or was stopped. The preview below this list has the rest. */

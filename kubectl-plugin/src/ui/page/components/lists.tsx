@@ -1,5 +1,5 @@
 import { type ComponentChildren, Fragment } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Paged } from '../../server/paging.ts';
 import type { Route } from '../../server/route.ts';
 import { amendRoute, currentRoute } from '../routing.ts';
@@ -36,12 +36,20 @@ export function Table<Row>(props: TableProps<Row>) {
   useEffect(() => {
     if (onlyKey !== undefined) setOpened((known) => new Map([[onlyKey, true], ...known]));
   }, [onlyKey]);
+  // The buttons that turn the page are below the table, but the user reads the next page from its first row.
+  const table = useRef<HTMLTableElement>(null);
+  const shownPage = useRef(paged.page);
+  useLayoutEffect(() => {
+    if (shownPage.current === paged.page) return;
+    shownPage.current = paged.page;
+    if (table.current && table.current.getBoundingClientRect().top < 0) table.current.scrollIntoView();
+  }, [paged.page]);
   if (paged.total === 0) return <Empty>{empty}</Empty>;
   const shown = Object.entries(columns).flatMap(([title, cell]) => (cell ? [{ title, cell }] : []));
   const titles = shown.map(({ title }) => title);
   return (
     <>
-      <table class={props.class}>
+      <table ref={table} class={props.class}>
         <thead>
           <tr>
             {selection && (

@@ -16,10 +16,15 @@ const TONES: Readonly<Record<PolicyRow['rollout'], Tone>> = {
   failed: 'red',
 };
 
-function Mode({ mode, pausedUntil }: Pick<PolicyRow, 'mode' | 'pausedUntil'>) {
+function Mode({ mode, pausedUntil, pausedWorkloads }: PolicyRow) {
   if (mode === 'protect' && pausedUntil !== undefined)
     return <Badge tone="amber">{`Monitor mode ends ${formatRelative(pausedUntil, clusterNowMs())}`}</Badge>;
-  return <Badge tone={mode === 'protect' ? 'green' : 'blue'}>{capitalize(mode)} mode</Badge>;
+  return (
+    <>
+      <Badge tone={mode === 'protect' ? 'green' : 'blue'}>{capitalize(mode)} mode</Badge>{' '}
+      {pausedWorkloads > 0 && <Badge tone="amber">{counted(pausedWorkloads, 'workload')} paused</Badge>}
+    </>
+  );
 }
 
 function Rollout({ rollout, reach }: Pick<PolicyRow, 'rollout' | 'reach'>) {
@@ -91,7 +96,8 @@ export function NodeProblems({
  * Shows how many pods use a policy. A policy without pods is marked as unused only if pods have to name it in their
  * label. Other policies, such as the namespace's default, apply to future pods automatically.
  */
-function Usage({ pods, role }: PolicyRow) {
+function Usage({ pods, role, isScheduled }: PolicyRow) {
+  if (pods === 0 && isScheduled) return <>No pod until a CronJob runs</>;
   if (pods === undefined) return <span class="muted">Unknown</span>;
   return pods === 0 && role === 'named' ? <Badge tone="amber">Unused</Badge> : <>{counted(pods, 'pod')}</>;
 }

@@ -120,7 +120,7 @@ export function Signs({ group: { signs, record } }: { group: ViolationGroup }) {
 function Executable({ group, disclosure }: { group: ViolationGroup; disclosure: Disclosure }) {
   const { executable, command } = group;
   return (
-    <div class="executable">
+    <div class={group.signs.includes('shell') ? 'executable shell' : 'executable'}>
       <button class="plain" aria-expanded={disclosure.isOpen} title={executable} onClick={disclosure.toggle}>
         <code>{executable}</code>
       </button>

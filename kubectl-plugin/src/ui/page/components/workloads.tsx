@@ -173,12 +173,12 @@ function describeMonitored({ namespace, workload }: NamespacedMonitor): string {
 
 /** Renders a button that ends a temporary monitor mode early, in every policy that it affects. */
 export function EndMonitorButton(monitor: TemporaryMonitor) {
-  const { scope, action } = toEnding(monitor);
+  const { label, subject, scope, action } = toEnding(monitor);
   return (
     <ActionButton
       look="quiet"
-      label={'clusterPolicy' in monitor ? 'End everywhere' : 'End'}
-      subject={`temporary monitor mode for ${scope}`}
+      label={label}
+      subject={subject ?? `temporary monitor mode for ${scope}`}
       action={action}
       explanation={`This ends the temporary monitor mode of ${scope}. Violations are then denied again, unless monitor mode also applies for another reason. Programs that already run are not stopped.`}
       isPreviewFolded
@@ -186,12 +186,21 @@ export function EndMonitorButton(monitor: TemporaryMonitor) {
   );
 }
 
-function toEnding(monitor: TemporaryMonitor): { readonly scope: string; readonly action: Action } {
+/** A workload can be in several temporary monitor modes at once, so the button for each kind has another label. */
+function toEnding(monitor: TemporaryMonitor): {
+  label: string;
+  subject?: string;
+  scope: string;
+  action: Action;
+} {
   if ('clusterPolicy' in monitor) {
     const name = monitor.clusterPolicy;
-    return { scope: `all namespaces of ${name}`, action: { kind: 'endClusterPause', name } };
+    const scope = `all namespaces of ${name}`;
+    return { label: 'End everywhere', scope, action: { kind: 'endClusterPause', name } };
   }
-  return { scope: describeMonitored(monitor), action: { kind: 'closeOpening', ...monitor } };
+  const ending = { scope: describeMonitored(monitor), action: { kind: 'closeOpening', ...monitor } } as const;
+  if (monitor.workload !== undefined) return { label: 'End', ...ending };
+  return { label: 'End in namespace', subject: monitor.namespace, ...ending };
 }
 
 /**

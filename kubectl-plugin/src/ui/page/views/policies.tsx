@@ -20,7 +20,7 @@ import {
   PolicyLink,
   Warnings,
 } from '../components/elements.tsx';
-import { Search, Table } from '../components/lists.tsx';
+import { More, Search, Table } from '../components/lists.tsx';
 import { RulesCard } from '../components/rules.tsx';
 import { ViolationTable } from '../components/violation-table.tsx';
 import { EndMonitorButton, Unbound, WorkloadTable } from '../components/workloads.tsx';
@@ -116,7 +116,7 @@ function PolicyHeading({ view }: { view: ViewOf<'policy'> }) {
   );
 }
 
-function DeniedPrograms({ view: { policy, denied } }: { view: ViewOf<'policy'> }) {
+function DeniedPrograms({ view: { policy, denied, undecided } }: { view: ViewOf<'policy'> }) {
   return (
     <Card
       title={
@@ -134,12 +134,27 @@ function DeniedPrograms({ view: { policy, denied } }: { view: ViewOf<'policy'> }
             : 'No such program is known.'}
         </p>
       )}
-      <ul class="rows">
-        {denied.map(({ file, container, remarks }) => (
-          <Item title={<Path path={file} />} note={`Container ${container} · ${remarks}`} />
-        ))}
-      </ul>
+      <Programs files={denied} />
+      {undecided.length > 0 && (
+        <div role="group" aria-label="Programs that may be allowed">
+          <h3 class="band">
+            The following programs may be allowed. That depends on facts that were not recorded, such as
+            whether the file is from the image.
+          </h3>
+          <Programs files={undecided} />
+        </div>
+      )}
     </Card>
+  );
+}
+
+function Programs({ files }: { files: ViewOf<'policy'>['denied'] }) {
+  return (
+    <ul class="rows">
+      {files.map(({ file, container, remarks }) => (
+        <Item title={<Path path={file} />} note={`Container ${container} · ${remarks}`} />
+      ))}
+    </ul>
   );
 }
 
@@ -168,6 +183,7 @@ export function ClusterPolicy({ view }: { view: ViewOf<'cluster'> }) {
         {rules && <ModeSwitch {...policy} />}
       </Heading>
       <Warnings texts={view.warnings} />
+      <StillDenying paged={view.stillDenying} />
       {rules ? (
         <div class="columns">
           <Exceptions rows={view.exceptions} />
@@ -207,6 +223,27 @@ export function ClusterPolicy({ view }: { view: ViewOf<'cluster'> }) {
         />
       </Card>
     </>
+  );
+}
+
+function StillDenying({ paged }: { paged: ViewOf<'cluster'>['stillDenying'] }) {
+  if (paged.total === 0) return null;
+  return (
+    <Card
+      title="Other policies that still deny programs"
+      lead="To stop those denials for a limited time, open the namespace and press Pause"
+    >
+      <ul class="rows dense">
+        {paged.rows.map((policy) => (
+          <li key={`${policy.namespace}/${policy.name}`}>
+            <div>
+              <PolicyLink {...policy} /> in <NamespaceLink namespace={policy.namespace} />
+            </div>
+          </li>
+        ))}
+      </ul>
+      <More paged={paged} href={toHref({ view: 'policies', search: 'protect' })} />
+    </Card>
   );
 }
 

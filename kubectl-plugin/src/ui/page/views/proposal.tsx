@@ -258,10 +258,14 @@ export function Proposals({ view: { proposals, total, toReview } }: { view: View
               </WorkloadLink>
             ),
             Programs: ({ programs }) => programs,
-            'Look at': ({ concerns }) => (
+            'Look at': ({ concerns, warnings }) => (
               <p class="subject">
                 <Badges tone="amber" texts={concerns} />
-                {concerns.length === 0 && <span class="muted">Nothing</span>}
+                {concerns.length === 0 && (
+                  <span class="muted">
+                    {warnings === 0 ? 'Nothing' : `${counted(warnings, 'program')} with a warning`}
+                  </span>
+                )}
               </p>
             ),
           }}

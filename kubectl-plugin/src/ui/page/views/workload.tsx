@@ -15,10 +15,13 @@ import {
 } from '../components/workloads.tsx';
 import type { ViewOf } from '../../server/views.ts';
 
-export function Workload({ view: { workload, violations, pods } }: { view: ViewOf<'workload'> }) {
+export function Workload({
+  view: { workload, violations, pods, hasAllowListStep },
+}: {
+  view: ViewOf<'workload'>;
+}) {
   const { namespace, kind, name, state, policies } = workload;
   const reporting = policies.length > 0 ? 'complete' : 'noPolicy';
-  const hasStep = !['none', 'protect'].includes(workload.allowList);
   const lacksPolicy = state !== 'exempt' && ['none', 'learning'].includes(workload.allowList);
   const canDeny = workload.openUntil !== undefined || policies.some(({ mode }) => mode !== 'monitor');
   const isManaged = policies.some(({ role, mode }) => role === 'cluster' && mode !== 'monitor');
@@ -37,7 +40,7 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
       >
         {canDeny && <PauseButton namespace={namespace} workload={{ kind, name }} isManaged={isManaged} />}
         {lacksPolicy && <DenyShells workloads={[workload]} />}
-        {hasStep && <ProtectWorkloads workloads={[workload]} />}
+        {hasAllowListStep && <ProtectWorkloads workloads={[workload]} />}
       </Heading>
       <Unbound {...workload} />
       {workload.readiness?.step !== undefined && (

@@ -16,7 +16,8 @@ import {
 import { SHELL_ACCESS, shellAccessOf } from '../../policy/shell-access.ts';
 import type { PodWorkload } from '../../resources/workload.ts';
 import { earlier } from '../../schema/timestamp.ts';
-import type { EffectiveRules } from '../../policy/effective-rules.ts';
+import type { EffectiveRules, RuleSubject } from '../../policy/effective-rules.ts';
+import { findReturnOfDenials } from '../../policy/exceptions/temporary-monitor.ts';
 
 /**
  * The states of a pod, from the least protected to the most. `unknown` is shown as "not confirmed", and means that the
@@ -107,7 +108,8 @@ export function stateOfPod(
   const subjects = pod.containers.map(subjectOf);
   const containers = subjects.map((subject): JudgedContainer => {
     const { applied } = selectPolicies(subject, named, others);
-    return { name: subject.container, applied, enforced: applied.filter(({ role }) => role !== 'trial') };
+    const enforced = applied.filter(({ role }) => role !== 'trial');
+    return { name: subject.container, subject, applied, enforced };
   });
   const byPolicy = Map.groupBy<WorkloadPolicy, PodPolicy>(
     containers.flatMap(({ applied }) => applied),
@@ -205,6 +207,7 @@ export function findOverlayDoubt(
 }
 
 interface JudgedContainer {
+  readonly subject: RuleSubject;
   readonly name: string;
   readonly applied: readonly AppliedPolicy[];
   /** The policies of `applied` without trials, which never deny an exec. */
@@ -255,14 +258,16 @@ function judgeRules(containers: readonly JudgedContainer[]): ExplainedState {
 
 /**
  * Returns the state `monitored`, with a note such as "in monitor mode until TIME" if a temporary exception keeps a
- * container in monitor mode. With several such exceptions, the note names the earliest end.
+ * container in monitor mode. The note names the time at which the first policy denies again.
  */
 function explainMonitorMode(containers: readonly JudgedContainer[]): ExplainedState {
-  const ends = containers
-    .flatMap(({ enforced }) => enforced)
-    .flatMap(({ rules }) => rules.exceptions)
-    .filter(({ mode }) => mode === 'monitor')
-    .flatMap(({ until }) => until ?? []);
+  const ends = containers.flatMap(({ subject, enforced }) =>
+    enforced.flatMap(({ policy, rules }) => {
+      const monitoring = rules.exceptions.filter(({ mode }) => mode === 'monitor');
+      // The labels are left out because they would add `allowPodMonitorUntil`, which is not an exception.
+      return findReturnOfDenials(policy.spec, { ...subject, labels: undefined }, monitoring) ?? [];
+    }),
+  );
   if (ends.length === 0) return { state: 'monitored', note: '' };
   return {
     state: 'monitored',
