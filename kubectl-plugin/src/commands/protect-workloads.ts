@@ -21,8 +21,6 @@ import { isPodType, splitTypeAndName, splitWorkload } from '../cluster/workloads
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protect/protection-writes.ts';
-import { type CheckedWorkload, previewRestarts } from '../plans/protect/restart-preview.ts';
-import { rulesSinceOf } from '../evidence/observation.ts';
 import { findRemainingDenials, inMonitorMode } from '../plans/unprotect/remaining-denials.ts';
 import { describeDenying } from '../plans/unprotect/unprotection.ts';
 import {
@@ -48,7 +46,6 @@ import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { WorkloadDetails } from '../model/workload-rows.ts';
 import { readMonitorRequest } from '../plans/unprotect/monitor-request.ts';
 import { resolveWorkload, workloadNotFound } from '../model/workload-names.ts';
-import type { Note } from '../base/terminal.ts';
 import { planWorkloadPause } from '../plans/unprotect/pause-plans.ts';
 import { type Accepted, readAccepted } from '../plans/refusal.ts';
 
@@ -93,7 +90,7 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
   const plan = planWorkloads(connection, workloads, { decide, parallel, restricts, result });
   const exitCode = exitCodeOf(plan, operands);
 
-  const notes = [...(plan.notes ?? []), ...previewStarts(plan)];
+  const notes = [...(plan.notes ?? [])];
   const creates = plan.planned.filter(({ step }) => step.actions.includes('create'));
   if (records && creates.length > 0) notes.push({ warning: RECORDING_WARNING });
   if (deniesShells) notes.push(...warnOfDoubleShellRules(workloads));
@@ -155,28 +152,6 @@ function exitCodeOf({ leftOut }: WorkloadPlan, operands: readonly string[]): Exi
 
 function isDenying({ own }: WorkloadDetails): boolean {
   return own?.spec.mode === 'protect';
-}
-
-/**
- * Warns about workloads whose next pod may fail to start. That is a risk if no pod has yet started in monitor mode
- * under the rules that will be enforced. A workload is checked only if the command switches it to protect mode, or
- * makes its rules stricter while it is in protect mode.
- */
-function previewStarts({ planned }: WorkloadPlan): readonly Note[] {
-  const checked: CheckedWorkload[] = [];
-  for (const { workload, step } of planned) {
-    const { row, own, pods } = workload;
-    const isRestricted = step.actions.includes('restrict');
-    const deniesMore = step.actions.includes('protect') || (isRestricted && isDenying(workload));
-    if (own === undefined || !deniesMore) continue;
-    const title = `${row.kind} ${row.namespace}/${row.name}`;
-    const rulesSinceMs = isRestricted ? Infinity : rulesSinceOf(own);
-    checked.push({ title, pods, rulesSinceMs });
-  }
-  // Leave workloads without pods out of the warning about restarts. `planWorkloads` already warns if a workload is
-  // switched to protect mode before any pod has run under its policy.
-  const running = checked.filter(({ pods }) => pods.length > 0);
-  return previewRestarts(running);
 }
 
 /**

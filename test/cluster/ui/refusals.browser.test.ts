@@ -80,6 +80,30 @@ it('switches a policy to protect mode only after its entrypoint is allowed', asy
   expect(await shop.get(WORKLOAD_POLICIES, 'db')).toHaveProperty('spec.mode', 'protect');
 });
 
+it('forbids an entrypoint only while the user accepts that its container cannot start', async () => {
+  const { shop } = example();
+  await shop.deployment('hacked', { template: { [POLICY_LABEL]: 'hacked' } });
+  const start = { workloadKind: 'Deployment', workloadName: 'hacked', caller: FIRST_PROGRAM };
+  const status = violationStatus([violation(0, '/app/backdoor', start)]);
+  await shop.policy('hacked', { app: ['/app/server'] }, { status });
+  const visitor = await open('view=policy&namespace=shop&name=hacked');
+  const { see, confirm, dialog, inspect } = visitor;
+  await expectRefusal(visitor, 'Switch to protect', /would deny an entrypoint.*\/app\/backdoor/);
+  const consent = dialog.getByLabel('I accept that containers in shop may be unable to start.');
+  await consent.check();
+  await see(CHECKED, dialog);
+  await see('/app/backdoor', dialog.getByRole('alert'));
+  await inspect('override');
+  await consent.uncheck();
+  await dialog.getByRole('button', { name: 'Check again' }).waitFor();
+  expect(await dialog.getByRole('button', { name: 'Switch to protect' }).isDisabled()).toBe(true);
+  expect(await shop.get(WORKLOAD_POLICIES, 'hacked')).toHaveProperty('spec.mode', 'monitor');
+
+  await consent.check();
+  await confirm('Switch to protect');
+  expect(await shop.get(WORKLOAD_POLICIES, 'hacked')).toHaveProperty('spec.mode', 'protect');
+});
+
 it('allows a program of the image, but no written file and no whole shell', async () => {
   const { shop } = example();
   const denied = { action: 'protect', caller: '/app/server' };
@@ -127,7 +151,7 @@ it('does not allow a file on a writable volume under a plain allow-list', async 
   );
 });
 
-it('warns that the next pod cannot start before its entrypoint is removed', async () => {
+it('refuses to remove an entrypoint from a policy in protect mode', async () => {
   const { shop, plane } = example();
   await shop.deployment('queue', { template: { [POLICY_LABEL]: 'queue' } });
   const containers = [{ name: 'app', image: 'example.invalid/app:1', command: ['/queue/start'] }];
@@ -139,11 +163,12 @@ it('warns that the next pod cannot start before its entrypoint is removed', asyn
   await shop.policy('queue', { app: ['/queue/start', '/queue/tool'] }, { spec: { mode: 'protect' } });
   const { see, press, row, dialog } = await open('view=policy&namespace=shop&name=queue');
   await press('Remove', row('/queue/start'));
-  await see(/The next pod cannot start.*Deployment shop\/queue.*\/queue\/start/s, dialog);
+  await see(/could never start again: \/queue\/start .*Deployment shop\/queue/, dialog.getByRole('alert'));
+  expect(await dialog.getByRole('button', { name: 'Remove' }).isDisabled()).toBe(true);
   await press('Cancel', dialog);
   await press('Remove', row('/queue/tool'));
   await see(CHECKED, dialog);
-  expect(await dialog.innerText()).not.toContain('cannot start');
+  expect(await dialog.innerText()).not.toMatch(/cannot start|never start/);
 });
 
 it('does not report that a program was removed from a proposal that now lists it under another path', async () => {
@@ -161,7 +186,7 @@ it('does not report that a program was removed from a proposal that now lists it
   await see('but still allows /usr/bin/ps', dialog.getByRole('alert'));
 });
 
-it('creates a cluster policy beside a privileged DaemonSet only in monitor mode', async () => {
+it('creates a cluster policy beside a privileged DaemonSet in monitor mode, or if the user accepts the risk', async () => {
   const { plane } = example();
   const { client } = plane.admin;
   await createClusterContents(client, 'calico-system');
@@ -189,4 +214,10 @@ it('creates a cluster policy beside a privileged DaemonSet only in monitor mode'
   await confirm('Monitor cluster');
   const path = objectPath({ resource: CLUSTER_WORKLOAD_POLICIES, name: 'only-images' });
   expect(await client.request({ path })).toHaveProperty('spec.mode', 'monitor');
+
+  await client.request({ method: 'DELETE', path });
+  await press('Protect cluster');
+  await dialog.getByLabel('I accept that privileged DaemonSets in calico-system may stop working').check();
+  await confirm('Protect cluster');
+  expect(await client.request({ path })).toHaveProperty('spec.mode', 'protect');
 });

@@ -10,7 +10,7 @@ import { withExecutables } from '@runtime-enforcer/api/resources/container-rules
 import { findMissingDefaultRules } from '../policies/default-rules.ts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
-import { printLine, type Terminal, type Warning } from '../../base/terminal.ts';
+import { type Note, printLine, type Terminal, type Warning } from '../../base/terminal.ts';
 import { reportError } from '../../base/error-text.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -58,6 +58,8 @@ import {
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { EVERYTHING, readNamespaces, parsePolicy } from '../../model/namespace-reader.ts';
 import { type BindingChange, type Changes, type PolicyChange, toSpecChange } from '../changes.ts';
+import { rulesSinceOf } from '../../evidence/observation.ts';
+import { type CheckedWorkload, previewRestarts } from './restart-preview.ts';
 
 export const DEFAULT_PARALLEL = 5;
 export const RESULTS = { monitor: 'monitored', protect: 'in protect mode' } as const;
@@ -177,6 +179,7 @@ export function planWorkloads(
     ...planned.flatMap((entry) => warnOfStall(entry) ?? []),
     ...planned.flatMap(warnOfShellRules),
     ...describeRecordings([...new Set(switched)]),
+    ...previewStarts(planned),
   ];
   const steps = [...toBatches(connection, planned, rollout), report];
   const changes = toChanges(connection, planned);
@@ -209,6 +212,28 @@ function warnOfShellRules(entry: Entry): Warning[] {
   if (has(entry, 'create')) return warnOfWiderShellRule(workload, 'monitor');
   const isEnforced = has(entry, 'protect') && workload.own !== undefined && isShellPolicy(workload.own);
   return isEnforced ? warnOfWiderShellRule(workload, 'protect') : [];
+}
+
+/**
+ * Warns about workloads whose next pod may fail to start. That is a risk if no pod has yet started in monitor mode
+ * under the rules that will be enforced. A workload is checked only if the command switches it to protect mode, or
+ * makes its rules stricter while it is in protect mode.
+ */
+function previewStarts(planned: readonly Entry[]): readonly Note[] {
+  const checked: CheckedWorkload[] = [];
+  for (const { workload, step } of planned) {
+    const { row, own, pods } = workload;
+    const isRestricted = step.actions.includes('restrict');
+    const deniesMore = step.actions.includes('protect') || (isRestricted && own?.spec.mode === 'protect');
+    if (own === undefined || !deniesMore) continue;
+    const title = `${row.kind} ${row.namespace}/${row.name}`;
+    const rulesSinceMs = isRestricted ? Infinity : rulesSinceOf(own);
+    checked.push({ title, pods, rulesSinceMs });
+  }
+  // Leave workloads without pods out of the warning about restarts. `risksOf` already warns if a workload is
+  // switched to protect mode before any pod has run under its policy.
+  const running = checked.filter(({ pods }) => pods.length > 0);
+  return previewRestarts(running);
 }
 
 function suggestNextStep({ workload, step: { next } }: Entry<ManualStep>): Prose {

@@ -210,7 +210,12 @@ async function planPause(
 
 async function planSelection(
   connection: Connection,
-  { workloads: selected, mode, deniesShells = false }: Extract<Action, { kind: 'protectWorkloads' }>,
+  {
+    workloads: selected,
+    mode,
+    deniesShells = false,
+    accepted,
+  }: Extract<Action, { kind: 'protectWorkloads' }>,
   { note, printer }: Terminal,
 ): Promise<PagePlan> {
   const found: Candidate[] = [];
@@ -230,7 +235,9 @@ async function planSelection(
     ...plan
   } = planWorkloads(connection, found, {
     decide: (workload) =>
-      deniesShells ? findShellStep(workload, { mode, records: false }) : findStep(workload, mode),
+      deniesShells
+        ? findShellStep(workload, { mode, records: false })
+        : findStep(workload, mode, { accepted }),
     result: RESULTS[mode],
     parallel: DEFAULT_PARALLEL,
     previewsBindings: true,

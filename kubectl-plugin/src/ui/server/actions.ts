@@ -21,12 +21,14 @@ import {
 import { UsageError } from '../../base/plugin-error.ts';
 import { recordOf } from '../../base/kube-types.ts';
 import type { ObjectRef } from '../../cluster/objects.ts';
+import type { Accepted } from '../../plans/refusal.ts';
 
 /**
  * The most policies that one `allow` action may change. The pods of one workload can be bound to different policies.
  */
 const MAX_POLICIES = 100;
 const MAX_SELECTED_ROWS = 1_000;
+const MAX_ACCEPTED_NAMESPACES = 10_000;
 
 /** Checks only the length of a free-text field. The code that plans the action validates the content. */
 const argument = text({ max: MAX_PATH_TEXT_CHARACTERS });
@@ -100,16 +102,26 @@ const CHECKS = {
 };
 type Kind = keyof typeof CHECKS;
 
+const namespaces = list(dnsLabel, { max: MAX_ACCEPTED_NAMESPACES });
+/** The field that every kind of action can have. It stands for `--enforce-entrypoints` and `--enforce-privileged`. */
+const overrides = object({}, { accepted: object({}, { entrypoints: namespaces, privileged: namespaces }) });
+
 /** A change to the cluster that the user requests on the page, such as `{ kind: 'setMode', namespace, name, mode }`. */
-export type Action = { [K in Kind]: { readonly kind: K } & ValueOf<(typeof CHECKS)[K]> }[Kind];
+export type Action = { [K in Kind]: { readonly kind: K } & ValueOf<(typeof CHECKS)[K]> }[Kind] & {
+  readonly accepted?: Accepted;
+};
 
 /** Validates an action that the page sent, and throws a UsageError if the action is invalid. */
 export function parseAction(json: unknown): Action {
-  const { kind, ...fields } = recordOf(json);
+  const { kind, accepted, ...fields } = recordOf(json);
   const [, check] = Object.entries<Check<object>>(CHECKS).find(([each]) => each === kind) ?? [];
   if (check === undefined) throw new UsageError('unknown action');
+  return { kind, ...parseFields(check, fields), ...parseFields(overrides, { accepted }) } as Action;
+}
+
+function parseFields(check: Check<object>, fields: object): object {
   const parsed = parseWith(check, fields);
-  if (parsed.ok) return { kind, ...parsed.value } as Action;
+  if (parsed.ok) return parsed.value;
   throw new UsageError(parsed.errors.map(formatFieldError).join('; '));
 }
 
@@ -161,6 +173,8 @@ export interface Outcome {
   readonly written: readonly string[];
   /** The lines of the error message, or an empty array if the action succeeded. */
   readonly error: readonly string[];
+  /** Set if the error is a refusal that the user can override, by repeating the action with this value as `accepted`. */
+  readonly needed?: Accepted | undefined;
 }
 
 /** An action for selected workloads that the plugin is still applying. It goes on if its page is reloaded or closed. */

@@ -11,6 +11,7 @@ import { applyPlan, PROTECTING } from '../../plans/apply-plan.ts';
 import type { Action, Outcome } from './actions.ts';
 import { StoppedError, WriteGuard, type ActionPhase } from './confirmed-writes.ts';
 import { makePlans } from './action-plans.ts';
+import { RefusalError } from '../../plans/refusal.ts';
 
 export interface ActionTarget {
   readonly client: ApiClient;
@@ -68,11 +69,13 @@ export async function runAction(
     asks: 'never',
     // The page offers the confirmation only after a successful preview, so a harmful change must already fail there.
     refusesDryRun: true,
+    accepted: action.accepted,
     waits,
     dryRun: phase.kind === 'preview' ? 'server' : 'none',
   } as const;
   let table: Outcome['plan'];
   let error: readonly Prose[] = [];
+  let needed: Outcome['needed'];
   const shortfall: string[] = [];
   try {
     for await (const plan of makePlans(connection, action, terminal)) {
@@ -92,6 +95,7 @@ export async function runAction(
       shortfall.push(printer.toPlainText(missed.problem), ...details);
     }
   } catch (cause) {
+    if (cause instanceof RefusalError) ({ needed } = cause);
     const isStopped =
       cause instanceof StoppedError || (cause instanceof Error && cause.cause instanceof StoppedError);
     // After a stop, each task that was running has reported that same stop in a note.
@@ -112,6 +116,7 @@ export async function runAction(
     shortfall,
     ...guarded.writes(),
     error: errorLines,
+    needed,
   };
 }
 

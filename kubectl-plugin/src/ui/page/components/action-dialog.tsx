@@ -58,11 +58,14 @@ export function ActionDialog({ intent, place, isOtherRunning, onClose }: ActionD
   const [isChecked, setChecked] = useState(false);
   const [time, setTime] = useState('time' in intent.action ? intent.action.time : '');
   const [run, setRun] = useState<string>();
+  const [refused, setRefused] = useState<Outcome>();
+  const [overrides, setOverrides] = useState(false);
   const progress = useProgress(run);
   const action = { ...intent.action };
   if (input !== undefined) Object.assign(action, { [input.field]: text });
   if (option !== undefined) Object.assign(action, { [option.field]: isChecked });
   if (times !== undefined) Object.assign(action, { time });
+  if (overrides) Object.assign(action, { accepted: refused?.needed });
   const isComplete = input === undefined || text !== '';
   const preview = usePreview(isComplete ? action : undefined, attempt, input ? DEBOUNCE_MS : 0);
   const isCurrent = preview?.isCurrent === true;
@@ -71,6 +74,13 @@ export function ActionDialog({ intent, place, isOtherRunning, onClose }: ActionD
   const canConfirm = isCurrent && isApplicable(preview.outcome) && !isApplying;
 
   useLayoutEffect(() => dialog.current?.showModal(), []);
+
+  // The user's consent covers only the refusal that was shown. If a later preview is refused too, ask again.
+  useLayoutEffect(() => {
+    if (!isCurrent || (overrides && preview.outcome.needed === undefined)) return;
+    setRefused(preview.outcome.needed && preview.outcome);
+    setOverrides(false);
+  }, [preview?.outcome]);
 
   // The browser's Back button works while a dialog is open. Close the dialog then, because the user could take it to be
   // about the view that is now behind it. A confirmed promotion changes the view too, and must still show its outcome.
@@ -150,7 +160,21 @@ export function ActionDialog({ intent, place, isOtherRunning, onClose }: ActionD
         )}
         {failed && !isRepeated(failed, preview?.outcome) && <Failure lines={failureLines(failed)} />}
         {written.length > 0 && <Written lines={written} />}
-        {isComplete && preview && (
+        {refused?.needed && (
+          <>
+            <Failure lines={refused.error} />
+            <label class="option">
+              <input
+                type="checkbox"
+                checked={overrides}
+                disabled={isApplying}
+                onChange={() => setOverrides(!overrides)}
+              />
+              {describeOverride(refused.needed)}
+            </label>
+          </>
+        )}
+        {isComplete && preview && preview.outcome.needed === undefined && (
           <Preview outcome={preview.outcome} isFolded={intent.isPreviewFolded === true} />
         )}
         <div class="actions decision">
@@ -208,6 +232,14 @@ function usePreview(action: Action | undefined, attempt: number, delayMs: number
  */
 function isApplicable({ error, plan }: Outcome): boolean {
   return error.length === 0 && plan?.steps.length !== 0;
+}
+
+function describeOverride({ entrypoints = [], privileged = [] }: NonNullable<Outcome['needed']>): string {
+  const risks: string[] = [];
+  if (entrypoints.length > 0) risks.push(`containers in ${entrypoints.join(', ')} may be unable to start`);
+  if (privileged.length > 0)
+    risks.push(`privileged DaemonSets in ${privileged.join(', ')} may stop working on their nodes`);
+  return `Make this change anyway. I accept that ${risks.join(', and that ')}.`;
 }
 
 /** Returns whether the new preview fails with the same error as the attempt before it, and so shows that error. */
