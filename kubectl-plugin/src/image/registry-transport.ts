@@ -89,8 +89,11 @@ export async function createRegistryTransport(
 }
 
 function createDispatcher(proxy: string | undefined, tls: SecureContextOptions): Dispatcher {
-  if (proxy === undefined) return new Agent({ connect: tls });
-  return new ProxyAgent({ uri: proxy, requestTls: tls, proxyTls: { ca: tls.ca } });
+  // Without this option, NODE_TLS_REJECT_UNAUTHORIZED=0 in the environment would turn off the check of certificates.
+  const verified = { rejectUnauthorized: true };
+  const requestTls = { ...tls, ...verified };
+  if (proxy === undefined) return new Agent({ connect: requestTls });
+  return new ProxyAgent({ uri: proxy, requestTls, proxyTls: { ca: tls.ca, ...verified } });
 }
 
 async function sendWithRetries(

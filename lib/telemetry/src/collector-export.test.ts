@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { issueCertificate, createAuthority } from '@runtime-enforcer/certs/authority';
 import { createCompanyAuthorities } from '@runtime-enforcer/certs/testing/company-authorities';
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { openCollectorExport } from './collector-export.ts';
 import { OTLP_PROTOCOLS, readOtlpOptions } from './otlp-options.ts';
 import { startFakeCollector } from './testing/fake-collector.ts';
@@ -100,6 +100,15 @@ describe.each(OTLP_PROTOCOLS)('an export by %s', (protocol) => {
     // The new authority has not signed the collector's certificate, so only the old connection would still work.
     await writeFile(ownCaFile, (await createAuthority({ commonName: 'other', ...validity })).certificate);
     await expect.poll(() => emitAndCount()?.failures, POLL).toBeGreaterThan(0);
+  });
+
+  it('verifies the collector also with NODE_TLS_REJECT_UNAUTHORIZED=0', async () => {
+    vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', '0');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const { HTTPS_PROXY } = (await behindProxy(() => ({}))).environment;
+    const { exporter } = await exportWith(`https://${HOST}`, { ...common, HTTPS_PROXY });
+    await expect.poll(() => exporter?.counts().failures, POLL).toBeGreaterThan(0);
+    expect(exporter?.counts().exported.records).toBe(0);
   });
 
   it('sends a record at most once through the proxy', async () => {

@@ -43,7 +43,10 @@ export function createGrpcTransport(address: string, options: TransportOptions):
   const tunnel = proxy === undefined ? {} : tunnelOptions(proxy, address);
   const client = new Client(
     proxy === undefined ? address : `${proxy.hostname}:${proxy.port || 80}`,
-    tls ? credentials.createFromSecureContext(createSecureContext(tls)) : credentials.createInsecure(),
+    // Without `rejectUnauthorized`, NODE_TLS_REJECT_UNAUTHORIZED=0 would turn off the check of the collector.
+    tls
+      ? credentials.createFromSecureContext(createSecureContext(tls), { rejectUnauthorized: true })
+      : credentials.createInsecure(),
     {
       'grpc.default_compression_algorithm':
         compressionAlgorithms[compression === 'gzip' ? 'gzip' : 'identity'],

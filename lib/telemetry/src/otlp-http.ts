@@ -23,7 +23,8 @@ export function createHttpTransport(url: URL, options: TransportOptions): OtlpTr
   const { tls, proxy, compression, timeoutMs } = options;
   const protocol = tls === undefined ? http : https;
   const proxyEnv = proxy && { HTTPS_PROXY: proxy.href, HTTP_PROXY: proxy.href };
-  const agent = new protocol.Agent({ keepAlive: true, proxyEnv, ...tls });
+  // Without `rejectUnauthorized`, NODE_TLS_REJECT_UNAUTHORIZED=0 would turn off the check of the collector.
+  const agent = new protocol.Agent({ keepAlive: true, proxyEnv, ...tls, rejectUnauthorized: true });
   const headers: Record<string, string> = {
     'user-agent': 'runtime-enforcer',
     ...options.headers,

@@ -139,6 +139,7 @@ describe('connections', () => {
   it("trusts a CA of Docker's directory, and gets a token without a login", async () => {
     const command = `${GENERATE} ${token}/public/shop:1.0`;
     expect(await run(command, 1)).toMatch(/is not trusted.*\npass --registry-ca/);
+    expect(await run(command, 1, { NODE_TLS_REJECT_UNAUTHORIZED: '0' })).toContain('is not trusted');
     await cp(certificates, join(home, '.docker/certs.d', token), { recursive: true });
     expect(await run(command)).toContain(SERVER);
   });
