@@ -157,9 +157,21 @@ function connectionText(error: Error): ErrorText {
       prose`check the server address (${kubectl`cluster-info`}), or increase --request-timeout`,
     );
   }
-  if (codes.includes('SyntaxError')) {
+  if (codes.includes('ClientCertificateError')) {
     return withRemedy(
-      `the response is not JSON (${last})`,
+      `your client certificate or its key cannot be used (${last})`,
+      'check that client-certificate and client-key in the kubeconfig belong together, and that an RSA key has at least 2048 bits',
+    );
+  }
+  if (causes.some((cause) => 'syscall' in cause && cause.syscall === 'open')) {
+    return withRemedy(
+      `a file with a certificate, a key or a token cannot be read (${last})`,
+      prose`check the paths in your options and in the kubeconfig: ${kubectl`config view --minify`}`,
+    );
+  }
+  if (codes.includes('SyntaxError') || codes.includes('RedirectError')) {
+    return withRemedy(
+      codes.includes('RedirectError') ? last : `the response is not JSON (${last})`,
       prose`check that the address points to an API server, not a proxy or login page: ${kubectl`cluster-info`}`,
     );
   }

@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { devNull, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
+import { gzipSync } from 'node:zlib';
 import {
   toStoredExceptions,
   withStoredExceptions,
@@ -64,12 +65,20 @@ describe('with a server that speaks HTTP/2', () => {
   async function connectToServer(more: KubeFlags = {}) {
     const { certificate: cert, key } = await createPlaceholderPair(new Date());
     const server = createSecureServer(
-      { cert, key, allowHTTP1: true, maxSessionMemory: 100 },
+      { cert, key, allowHTTP1: true, maxSessionMemory: 200 },
       (request, response) => {
         const { url, httpVersion, rawHeaders } = request;
         const groups = rawHeaders.filter((_, index) =>
           /^impersonate-group$/i.test(rawHeaders[index - 1] ?? ''),
         );
+        if (url === '/list') {
+          const isCompressed = request.headers['accept-encoding'] === 'gzip';
+          const { initialWindowSize } = request.stream.session?.remoteSettings ?? {};
+          const text = JSON.stringify({ isCompressed, initialWindowSize, name: 'jürgen' });
+          if (isCompressed) response.setHeader('content-encoding', 'gzip');
+          response.end(isCompressed ? gzipSync(text) : text);
+          return;
+        }
         response.end(url === '/watch' ? 'x'.repeat(WATCH_BYTES) : JSON.stringify({ httpVersion, groups }));
       },
     );
@@ -89,7 +98,7 @@ describe('with a server that speaks HTTP/2', () => {
   it('sends concurrent requests over one connection, also beside unread watches', async () => {
     const { client, onConnection } = await connectToServer();
     const watches = await Promise.all(
-      [1, 2, 3, 4, 5].map(async () => await client.stream({ path: '/watch' })),
+      Array.from({ length: 12 }, async () => await client.stream({ path: '/watch' })),
     );
     for (const watch of watches) watch.on('error', () => undefined);
     const answers = await Promise.all(
@@ -97,6 +106,23 @@ describe('with a server that speaks HTTP/2', () => {
     );
     expect(answers).toEqual(Array.from({ length: 12 }, () => ({ httpVersion: '2.0', groups: [] })));
     expect(onConnection).toHaveBeenCalledOnce();
+  });
+
+  it.each([false, true])(
+    'with disableCompression: %s, reads a list with a window of 512 KiB',
+    async (disableCompression) => {
+      const { client } = await connectToServer({ disableCompression });
+      expect(await client.request({ path: '/list' })).toEqual({
+        isCompressed: !disableCompression,
+        initialWindowSize: 512 * 1024,
+        name: 'jürgen',
+      });
+    },
+  );
+
+  it('does not ask for compression of a stream, whose reader limits the size', async () => {
+    const { client } = await connectToServer();
+    expect(await json(await client.stream({ path: '/list' }))).toHaveProperty('isCompressed', false);
   });
 
   it('sends each impersonated group in a header of its own', async () => {

@@ -1,6 +1,5 @@
 // This file connects a command to the API server. It sets up TLS, the proxy, the login and impersonation, and handles
 // timeouts and retries. Unlike in kubectl, a request has a timeout even without `--request-timeout`.
-import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeConfig } from '@kubernetes/client-node';
@@ -23,7 +22,7 @@ import {
 } from './credential-program.ts';
 import { ClusterReader } from './cluster-reader.ts';
 import type { KubeFlags } from './kube-flags.ts';
-import { type Impersonation, readKubeconfig } from './kubeconfig.ts';
+import { type Impersonation, readKubeconfig, readPodAccount } from './kubeconfig.ts';
 import { proxyFromEnvironment } from '@runtime-enforcer/api/platform/proxy-environment';
 import { type Target, resolveTarget } from './target.ts';
 import { clusterNowMs, observeServerTime } from '../base/cluster-clock.ts';
@@ -36,7 +35,6 @@ const LOGIN_TIMEOUT_MS = 300_000;
 const MAX_RETRIES = 10;
 const MAX_RETRY_AFTER_MS = 60_000;
 const REQUEST_LOG_LEVEL = 6;
-const ACCOUNT_DIRECTORY = '/var/run/secrets/kubernetes.io/serviceaccount';
 
 /** The API server's warnings that were already printed. All connections share the set, so none is printed twice. */
 const printedWarnings = new Set<string>();
@@ -70,32 +68,28 @@ export interface ConnectionOptions {
 export function connect(options: ConnectionOptions): PlainConnection {
   const { flags } = options;
   const kubeconfig = readKubeconfig(flags.kubeconfig, process.env);
-  const isPod = kubeconfig.files.length === 0 && process.env['KUBERNETES_SERVICE_HOST'] !== undefined;
-  const target =
-    isPod && flags.server === undefined ? undefined : withProxy(resolveTarget(kubeconfig, flags));
-  if (target !== undefined) checkOidcToken(target);
-  const credentials = target && credentialsOf(target, options);
+  const target = withProxy(resolveTarget(kubeconfig, flags, readPodAccount(process.env)));
+  checkOidcToken(target);
+  const credentials = credentialsOf(target, options);
   // The API server needs a header of its own for each impersonated group. kubectl too reads DISABLE_HTTP2.
-  const allowsHttp2 = target?.impersonation === undefined && !process.env['DISABLE_HTTP2'];
+  const allowsHttp2 = target.impersonation === undefined && !process.env['DISABLE_HTTP2'];
   const load = (config: KubeConfig): void => {
     if (credentials !== undefined) config.addAuthenticator(credentials);
-    if (target === undefined) config.loadFromCluster();
-    else {
-      const user = credentials === undefined ? target.user : createCredentialProgramUser(target.user);
-      config.loadFromClusterAndUser(target.cluster, user);
-    }
+    const user = credentials === undefined ? target.user : createCredentialProgramUser(target.user);
+    config.loadFromClusterAndUser(target.cluster, user);
   };
   const pool = createPooledConfig(load, { allowsHttp2 });
-  if (target?.impersonation !== undefined) impersonate(pool.config, target.impersonation);
+  if (target.impersonation !== undefined) impersonate(pool.config, target.impersonation);
   const warnOnce = (text: string): void => {
     if (!printedWarnings.has(text)) options.note(`warning: ${escapeUnprintable(text)}`);
     printedWarnings.add(text);
   };
   const client = withRequestOptions(createApiClient(pool, warnOnce, observeServerTime), options, credentials);
+  const acceptsGzip = target.cluster.disableCompression !== true;
   return {
-    client,
-    namespace: target?.namespace ?? flags.namespace ?? ownNamespace(),
-    contextName: target?.contextName,
+    client: { ...client, request: async (request) => await client.request({ ...request, acceptsGzip }) },
+    namespace: target.namespace,
+    contextName: target.contextName,
     close: async () => await pool.close(),
   };
 }
@@ -141,25 +135,26 @@ function checkOidcToken({ user }: Target): void {
   }
 }
 
-function ownNamespace(): string {
-  const file = `${ACCOUNT_DIRECTORY}/namespace`;
-  return existsSync(file) ? readFileSync(file, 'utf8').trim() : 'default';
-}
-
 /** Adds the impersonation headers to every request. The client library can impersonate only a user, not groups. */
 function impersonate(config: KubeConfig, { user, uid, groups, extra }: Impersonation): void {
   const authenticate = config.applySecurityAuthentication.bind(config);
   config.applySecurityAuthentication = async (context) => {
     await authenticate(context);
-    context.setHeaderParam('Impersonate-User', user);
-    if (uid !== undefined) context.setHeaderParam('Impersonate-Uid', uid);
+    context.setHeaderParam('Impersonate-User', toUtf8Bytes(user));
+    if (uid !== undefined) context.setHeaderParam('Impersonate-Uid', toUtf8Bytes(uid));
     const repeated = new Map<string, readonly string[]>(
       [...extra].map(([key, values]) => [`Impersonate-Extra-${encodeURIComponent(key)}`, values]),
     );
     if (groups.length > 0) repeated.set('Impersonate-Group', groups);
     // Each value needs its own header. The library passes arrays through, although its types forbid them.
-    for (const [name, values] of repeated) context.setHeaderParam(name, [...values] as unknown as string);
+    for (const [name, values] of repeated)
+      context.setHeaderParam(name, values.map(toUtf8Bytes) as unknown as string);
   };
+}
+
+/** Returns a string with one character for each byte of the UTF-8 encoding, because undici sends headers as Latin-1. */
+function toUtf8Bytes(text: string): string {
+  return Buffer.from(text).toString('latin1');
 }
 
 function credentialsOf(

@@ -22,6 +22,7 @@ export interface KubeFlags {
   readonly proxyUrl?: string;
   readonly namespace?: string;
   readonly requestTimeout?: string;
+  readonly disableCompression?: boolean;
   readonly verbosity?: number;
 }
 
@@ -48,6 +49,6 @@ export const KUBE_FLAGS: readonly OptionSpec[] = [
   { flags: '--proxy-url <url>', help: 'URL of the proxy to use' },
   { flags: '--request-timeout <time>', help: 'timeout of one request, such as 5s or 1m; 0 means 30s' },
   { flags: '--cache-dir <directory>', help: 'ignored: nothing is cached' },
-  { flags: '--disable-compression', help: 'ignored: responses are not compressed' },
+  { flags: '--disable-compression', help: 'do not ask the API server to compress its responses' },
   { flags: '--verbosity <level>', help: "6 logs every request to standard error, as kubectl's -v does" },
 ];

@@ -1,5 +1,7 @@
-// Reads and merges kubeconfig files. target.ts combines the result with kubectl's flags.
-import { readFileSync } from 'node:fs';
+// Reads and merges kubeconfig files, and reads the service account of a pod. target.ts combines the results with
+// kubectl's flags.
+import { existsSync, readFileSync } from 'node:fs';
+import { isIPv6 } from 'node:net';
 import { homedir } from 'node:os';
 import { delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
 import { type Cluster, type Context, KubeConfig, type User } from '@kubernetes/client-node';
@@ -18,6 +20,7 @@ import { parseManifestText } from '../base/manifest-parser.ts';
 import { PluginError } from '../base/plugin-error.ts';
 
 export interface Impersonation {
+  /** Empty if the kubeconfig has no `as`. */
   readonly user: string;
   readonly uid?: string | undefined;
   readonly groups: readonly string[];
@@ -37,11 +40,19 @@ export interface Kubeconfig {
 export interface KubeconfigCluster extends Cluster {
   /** The cluster's extension `client.authentication.k8s.io/exec`, which holds settings for credential programs. */
   readonly execConfig?: unknown;
+  readonly disableCompression?: boolean;
 }
 
 export interface KubeconfigUser {
   readonly user: User;
   readonly impersonation?: Impersonation | undefined;
+}
+
+/** The cluster in which the plugin's pod runs, and the pod's service account and namespace. */
+export interface PodAccount {
+  readonly cluster: KubeconfigCluster;
+  readonly user: User;
+  readonly namespace: string | undefined;
 }
 
 interface KubeconfigFile {
@@ -53,6 +64,7 @@ interface KubeconfigFile {
 
 type ClusterEntry = Record<ClusterText, string> & {
   'insecure-skip-tls-verify': boolean;
+  'disable-compression': boolean;
   extensions: { name: string; extension: object }[];
 };
 type ClusterText =
@@ -69,6 +81,7 @@ type UserEntry = Record<'token' | 'tokenFile' | 'as' | 'as-uid', string> & {
 };
 
 const EXEC_EXTENSION = 'client.authentication.k8s.io/exec';
+const ACCOUNT_DIRECTORY = '/var/run/secrets/kubernetes.io/serviceaccount';
 const EMPTY: Kubeconfig = { clusters: [], contexts: [], users: [], currentContext: undefined, files: [] };
 
 /**
@@ -85,6 +98,21 @@ export function readKubeconfig(flag: string | undefined, environment: NodeJS.Pro
   return files
     .map((file) => readFile(file, flag === undefined ? 'optional' : 'required'))
     .reduce(merge, EMPTY);
+}
+
+/** Returns undefined unless the plugin runs in a pod that has the token of a service account. */
+export function readPodAccount(environment: NodeJS.ProcessEnv): PodAccount | undefined {
+  const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port, POD_NAMESPACE } = environment;
+  const tokenFile = `${ACCOUNT_DIRECTORY}/token`;
+  if (!host || !port || !existsSync(tokenFile)) return undefined;
+  const server = `https://${isIPv6(host) ? `[${host}]` : host}:${port}`;
+  const namespaceFile = `${ACCOUNT_DIRECTORY}/namespace`;
+  const mounted = existsSync(namespaceFile) ? readFileSync(namespaceFile, 'utf8').trim() : '';
+  return {
+    cluster: { name: 'pod', server, caFile: `${ACCOUNT_DIRECTORY}/ca.crt`, skipTLSVerify: false },
+    user: createTokenFileUser('pod', tokenFile),
+    namespace: [POD_NAMESPACE, mounted].find(Boolean),
+  };
 }
 
 function readFile(file: string, need: 'optional' | 'required'): Kubeconfig {
@@ -139,6 +167,7 @@ function toCluster(name: string, entry: Unchecked<ClusterEntry>, directory: stri
     name,
     server: textOf(entry.server).replace(/\/$/, ''),
     skipTLSVerify: entry['insecure-skip-tls-verify'] === true,
+    disableCompression: entry['disable-compression'] === true,
     execConfig: listOf(entry.extensions).find((each) => each.name === EXEC_EXTENSION)?.extension,
   };
   const caFile = textOf(entry['certificate-authority']);
@@ -156,13 +185,11 @@ function toCluster(name: string, entry: Unchecked<ClusterEntry>, directory: stri
  * Adds what the client library omits from a kubeconfig user: `tokenFile` and all fields of `exec`. A relative path in
  * `exec.command` is resolved against the kubeconfig's directory.
  */
-function completedUser(
-  user: User,
-  { token, tokenFile, exec }: Unchecked<UserEntry>,
-  directory: string,
-): User {
-  if (textOf(tokenFile) !== '' && textOf(token) === '')
-    return createTokenFileUser(user.name, resolve(directory, textOf(tokenFile)));
+function completedUser(user: User, { tokenFile, exec }: Unchecked<UserEntry>, directory: string): User {
+  const tokenPath = resolve(directory, textOf(tokenFile));
+  // As in kubectl, the file takes precedence over `token`, which serves only if the file is missing.
+  if (textOf(tokenFile) !== '' && (!user.token || existsSync(tokenPath)))
+    return { ...user, token: '', exec: null, ...createTokenFileUser(user.name, tokenPath) };
   const command = textOf(exec?.command);
   if (command === '') return user;
   const isRelative = command.includes('/') && !isAbsolute(command);
@@ -171,10 +198,11 @@ function completedUser(
 
 function impersonationOf(entry: Unchecked<UserEntry>): Impersonation | undefined {
   const [user, uid, extra] = [textOf(entry.as), textOf(entry['as-uid']), entry['as-user-extra']];
-  if (user === '') return undefined;
+  const groups = stringsOf(entry['as-groups']);
+  if (user === '' && uid === '' && groups.length === 0 && extra === undefined) return undefined;
   return {
     user,
-    groups: stringsOf(entry['as-groups']),
+    groups,
     extra: new Map(Object.entries(recordOf(extra)).map(([key, values]) => [key, stringsOf(values)])),
     uid: uid === '' ? undefined : uid,
   };

@@ -34,7 +34,7 @@ describe('resolveTarget', () => {
     expect(target({ context: 'there' })).toMatchObject({
       namespace: 'default',
       cluster: { server: 'http://two:8001', skipTLSVerify: true },
-      user: { token: 't' },
+      user: { name: 'flags' },
       impersonation: { user: 'carl', groups: ['g'] },
     });
   });
@@ -48,7 +48,6 @@ describe('resolveTarget', () => {
         user: 'ben',
         certificateAuthority: '/ca',
         tlsServerName: 'name',
-        insecureSkipTlsVerify: true,
         proxyUrl: 'http://proxy:1',
         as: 'dora',
         asUid: 'u',
@@ -62,7 +61,7 @@ describe('resolveTarget', () => {
         caFile: '/ca',
         caData: '',
         tlsServerName: 'name',
-        skipTLSVerify: true,
+        skipTLSVerify: false,
         proxyUrl: 'http://proxy:1',
       },
       user: { token: 't' },

@@ -28,6 +28,17 @@ async function fake(answer: (request: FakeRequest) => void, user?: Readonly<Reco
 }
 
 describe('apiClient', () => {
+  it('leaves out managedFields if it is asked to, but not text that looks like them', async () => {
+    const managedFields = [{ manager: 'a', fieldsV1: { 'k:{"name":"]"}': {} } }];
+    const kept = { name: 'web', annotations: { note: `,"managedFields":[]` } };
+    const items = [{ metadata: { ...kept, managedFields } }, { metadata: { ...kept, managedFields } }];
+    const { client } = await fake(({ reply }) => reply(200, { items }));
+    expect(await client.request({ path: '/' })).toEqual({ items });
+    expect(await client.request({ path: '/', skipsManagedFields: true })).toEqual({
+      items: [{ metadata: kept }, { metadata: kept }],
+    });
+  });
+
   it('sends JSON and reads it', async () => {
     const server = await fake(({ method, url, body, headers, reply }) =>
       reply(200, {

@@ -1,7 +1,10 @@
+import { constants } from 'node:buffer';
 import type { Readable } from 'node:stream';
+import { gunzipSync } from 'node:zlib';
 import { HttpMethod, RequestContext } from '@kubernetes/client-node';
 import type { Dispatcher } from 'undici';
-import { ApiError, ConnectionError, retryAfterMs } from './api-error.ts';
+import { ApiError, ConnectionError, RedirectError, retryAfterMs } from './api-error.ts';
+import { cutManagedFields } from './kube-object.ts';
 import type { PooledConfig } from './pooled-config.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -42,6 +45,10 @@ export interface ApiRequest {
   readonly timeoutMs?: number;
   /** If true, the client does not pass the `Warning` headers of this response to its `onWarning` callback. */
   readonly ignoresWarnings?: boolean;
+  /** Lets the server compress the response, which it does above 128 KiB. Do not set this option for a stream. */
+  readonly acceptsGzip?: boolean;
+  /** If true, the objects in the result may lack `managedFields`, which saves time and memory. */
+  readonly skipsManagedFields?: boolean;
 }
 
 /** Sends JSON requests to the API server over shared connections. */
@@ -49,7 +56,7 @@ export interface ApiClient {
   /**
    * Sends a request and returns the parsed body of the response.
    *
-   * @throws ApiError for a status of 400 or more, and ConnectionError if the response is incomplete or late
+   * @throws ApiError for a status of 400 or more, and ConnectionError if the response is incomplete, late or a redirect
    */
   request(request: ApiRequest): Promise<unknown>;
   /**
@@ -100,6 +107,7 @@ export function createApiClient(
             ? JSON_TYPE
             : `${JSON_TYPE};as=${request.as};g=meta.k8s.io;v=v1,${JSON_TYPE}`,
         ...contentType(request),
+        'accept-encoding': request.acceptsGzip === true ? 'gzip' : undefined,
       },
       body: request.body === undefined ? null : JSON.stringify(request.body),
       signal,
@@ -111,11 +119,16 @@ export function createApiClient(
   }
 
   async function answer(request: ApiRequest, signal: AbortSignal): Promise<Dispatcher.ResponseData> {
-    const first = await attempt(request, signal);
-    if (first.statusCode !== UNAUTHORIZED) return first;
-    await first.body.dump();
-    tokens.expire();
-    return await attempt(request, signal);
+    let response = await attempt(request, signal);
+    if (response.statusCode === UNAUTHORIZED) {
+      await response.body.dump();
+      tokens.expire();
+      response = await attempt(request, signal);
+    }
+    if (response.statusCode >= 400) throw apiError(request, response, await readText(response));
+    if (response.statusCode < 300) return response;
+    await response.body.dump();
+    throw new RedirectError(response.statusCode, response.headers['location']);
   }
 
   /**
@@ -146,18 +159,19 @@ export function createApiClient(
   return {
     request: async (request) =>
       await connected(request, async (signal) => {
-        const response = await answer(request, signal);
-        const text = await response.body.text();
-        if (response.statusCode >= 400) throw apiError(request, response, text);
-        return text === '' ? undefined : (JSON.parse(text) as unknown);
+        const text = await readText(await answer(request, signal));
+        if (text === '') return undefined;
+        return JSON.parse(request.skipsManagedFields === true ? cutManagedFields(text) : text) as unknown;
       }),
     stream: async (request) =>
-      await connected(request, async (signal) => {
-        const response = await answer(request, signal);
-        if (response.statusCode >= 400) throw apiError(request, response, await response.body.text());
-        return response.body;
-      }),
+      await connected(request, async (signal) => (await answer(request, signal)).body),
   };
+}
+
+/** Reads the body of a response. A compressed body has the same limit as a plain one, which is the longest string. */
+async function readText({ headers, body }: Dispatcher.ResponseData): Promise<string> {
+  if (headers['content-encoding'] !== 'gzip') return await body.text();
+  return gunzipSync(await body.bytes(), { maxOutputLength: constants.MAX_STRING_LENGTH }).toString();
 }
 
 /** Wraps an error that the request's `beforeSend` callback threw, so that it is not mistaken for a connection error. */

@@ -43,6 +43,27 @@ export class ConnectionError extends Error {
   }
 }
 
+/** The cause of a ConnectionError if OpenSSL refuses the client's certificate or key, such as a short RSA key. */
+export class ClientCertificateError extends Error {
+  constructor(cause: unknown) {
+    super(`the client certificate or its key cannot be used: ${reasonOf(cause)}`, { cause });
+    this.name = 'ClientCertificateError';
+  }
+}
+
+/**
+ * The cause of a ConnectionError if the response is a redirect, for example to the login page of a proxy. The client
+ * follows no redirect, so that its credentials reach only the configured server.
+ */
+export class RedirectError extends Error {
+  constructor(code: number, location: string | string[] | undefined) {
+    // The query is left out, because that of a login page can hold a secret.
+    const target = typeof location === 'string' ? ` to ${location.replace(/[?#].*/s, '')}` : '';
+    super(`the server answered with a redirect (${code})${target}`);
+    this.name = 'RedirectError';
+  }
+}
+
 /**
  * Returns whether the server rejected a resource version because it is too old (compacted) or unknown to that server.
  * The caller must then list the objects again.

@@ -44,3 +44,17 @@ export function withoutManagedFields(object: KubeObject): KubeObject {
   Reflect.deleteProperty(metadata, 'managedFields');
   return { ...object, metadata };
 }
+
+/**
+ * Matches `managedFields` in JSON. The pattern cannot match inside a string, where the quotes would be escaped. If
+ * `managedFields` contains a nested list, the pattern does not match.
+ */
+const MANAGED_FIELDS = /,"managedFields":\[[^"[\]]*(?:"[^"\\]*(?:\\.[^"\\]*)*"[^"[\]]*)*\]/g;
+
+/**
+ * Cuts `managedFields` out of the JSON of objects, as far as that is possible without parsing. The field has a key for
+ * each item of a set, and parsing so many keys takes several times as long as parsing the rest of a policy.
+ */
+export function cutManagedFields(json: string): string {
+  return json.replace(MANAGED_FIELDS, '');
+}

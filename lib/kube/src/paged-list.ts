@@ -18,6 +18,7 @@ export interface ListRequest {
   readonly path: string;
   readonly query: Readonly<Record<string, QueryValue>>;
   readonly as?: ApiRequest['as'];
+  readonly skipsManagedFields?: boolean;
   readonly signal?: AbortSignal;
 }
 
@@ -57,7 +58,7 @@ class MalformedListError extends Error {
 
 async function list(
   client: ApiClient,
-  { path, query, as, signal }: ListRequest,
+  { path, query, as, skipsManagedFields, signal }: ListRequest,
   keep: (object: KubeObject) => unknown,
   limit: number | undefined,
 ): Promise<ListedObjects<unknown>> {
@@ -68,6 +69,7 @@ async function list(
     const page = await client.request({
       path,
       as,
+      ...(skipsManagedFields && { skipsManagedFields }),
       query: { ...query, limit, continue: continueToken },
       ...(signal && { signal }),
     });

@@ -110,6 +110,12 @@ describe.each(ROUTES)("on the route %s, if the system trusts a company's root", 
   ] as const)('rejects a certificate of the %s with the named authority %s', async (issuer, named) => {
     await expect(readVersion(route, issuer, named)).rejects.toThrow(/certificate/);
   });
+
+  it("rejects a stranger's certificate also with NODE_TLS_REJECT_UNAUTHORIZED=0", async () => {
+    vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', '0');
+    onTestFinished(() => void vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', undefined));
+    await expect(readVersion(route, 'stranger', 'cluster')).rejects.toThrow(/certificate/);
+  });
 });
 
 describe.each(['direct', 'http', 'https'] as const)(

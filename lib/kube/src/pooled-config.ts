@@ -6,6 +6,7 @@ import { type ConnectionOptions, createSecureContext, getCACertificates } from '
 import { isDeepStrictEqual } from 'node:util';
 import { type Cluster, KubeConfig } from '@kubernetes/client-node';
 import { Agent, type buildConnector, type Dispatcher, ProxyAgent } from 'undici';
+import { ClientCertificateError } from './api-error.ts';
 import { type TokenFile, createTokenFile, createTokenFileUser, tokenPathOf } from './token-file.ts';
 
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -21,9 +22,12 @@ const IDLE_MS = 60_000;
 export const MAX_CONNECTIONS = 32;
 
 const HTTP2_OPTIONS = {
-  // Unread watches must not fill the connection's window. Each stream keeps undici's window of 256 KiB, because a
-  // connection of Node.js stalls once its streams hold about 10 MB of unread data.
+  // Unread watches must not fill the connection's window.
   connectionWindowSize: 2 ** 30,
+  // The server sends this much of a response before it waits for the client, which is about a compressed list of 500
+  // pods. kubectl's 4 MiB are not possible, because a connection of Node.js stalls once its streams hold about 10 MB of
+  // unread data. undici's types have the option under `settings`, where undici does not read it.
+  initialWindowSize: 512 * 1024,
   // A request that times out leaves its connection open, so retries would fail on the same dead connection. undici
   // closes a connection only if a ping is still unanswered when the next ping is due.
   pingInterval: 15_000,
@@ -67,7 +71,7 @@ export function createPooledConfig(
   // minute after the server has rejected it.
   config.users = config.users.map((user) => {
     const path = tokenPathOf(user);
-    return path === undefined ? user : createTokenFileUser(user.name, path);
+    return path === undefined ? user : { ...user, ...createTokenFileUser(user.name, path) };
   });
 
   let pool: { readonly key: readonly unknown[]; readonly dispatcher: Dispatcher } | undefined;
@@ -157,10 +161,16 @@ function openDispatcher(
  * authority may be an intermediate one, and the system's authorities are trusted only if none is configured.
  */
 function withTrust(tls: ConnectionOptions): ConnectionOptions {
+  // If this option were left undefined, NODE_TLS_REJECT_UNAUTHORIZED=0 in the environment would turn the check off.
+  const rejectUnauthorized = tls.rejectUnauthorized ?? true;
   const anchored = { ...tls, allowPartialTrustChain: true };
-  if (tls.ca === undefined && tls.rejectUnauthorized !== false) anchored.ca = readSystemAuthorities();
-  // Create one context for all connections, so that the certificates and the key are parsed only once.
-  return { ...tls, secureContext: createSecureContext(anchored) };
+  if (tls.ca === undefined && rejectUnauthorized) anchored.ca = readSystemAuthorities();
+  try {
+    // Create one context for all connections, so that the certificates and the key are parsed only once.
+    return { ...tls, rejectUnauthorized, secureContext: createSecureContext(anchored) };
+  } catch (cause) {
+    throw new ClientCertificateError(cause);
+  }
 }
 
 /**

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ApiClient, ApiRequest, QueryValue } from './api-client.ts';
 import { ApiError } from './api-error.ts';
-import { isJsonObject, isKubeObject, type KubeObject } from './kube-object.ts';
+import { isJsonObject, isKubeObject, type KubeObject, cutManagedFields } from './kube-object.ts';
 import type { RowReader } from './table.ts';
 
 /**
@@ -12,14 +12,6 @@ const MAX_LINE_BYTES = 16 * 1024 * 1024;
 /** After handling events for this long, a watch yields to the event loop. */
 const TURN_MS = 4;
 const NEWLINE = 0x0a;
-/**
- * Matches `managedFields` in the JSON of an event, so that it can be cut out before parsing. The field has a key for
- * each item of a set, and parsing so many keys takes several times as long as parsing the rest of a policy.
- *
- * The pattern cannot match inside a JSON string, where the quotes would be escaped. If `managedFields` contains a
- * nested list, the pattern does not match, and the field is parsed as usual.
- */
-const MANAGED_FIELDS = /,"managedFields":\[[^"[\]]*(?:"[^"\\]*(?:\\.[^"\\]*)*"[^"[\]]*)*\]/;
 
 export interface WatchEvent {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK';
@@ -122,7 +114,7 @@ export async function* linesOf(body: AsyncIterable<Buffer>, path: string): Async
 export function eventOf(line: string, path: string, readRow?: RowReader): WatchEvent {
   let json: unknown;
   try {
-    json = JSON.parse(line.replace(MANAGED_FIELDS, ''));
+    json = JSON.parse(cutManagedFields(line));
   } catch {
     throw new MalformedEventError(path, 'a line is not JSON');
   }

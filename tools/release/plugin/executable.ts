@@ -46,8 +46,14 @@ export async function createExecutable(
     executable: base,
     output: executable,
     disableExperimentalSEAWarning: true,
-    // With this much room for new objects, a short command needs no garbage collection.
-    execArgv: ['--min-semi-space-size=16'],
+    execArgv: [
+      // With this much room for new objects, a short command needs no garbage collection.
+      '--min-semi-space-size=16',
+      // Node.js would warn that NODE_TLS_REJECT_UNAUTHORIZED=0 makes connections insecure, which the plugin prevents.
+      '--disable-warning=Warning',
+    ],
+    // Ignore NODE_OPTIONS, which users set for their own programs. It stays in the environment of child processes.
+    execArgvExtension: 'none',
   };
   await writeFile(config, JSON.stringify(settings));
   await runHostCommand([node.forHost, '--build-sea', config]);
