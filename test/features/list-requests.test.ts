@@ -110,6 +110,13 @@ it("protect cluster lists pods once, and takes the product's own pods from that 
   expect(lists.filter(({ resource }) => resource === 'pods')).toEqual([{ resource: 'pods', limits: [] }]);
 });
 
+it('policy exceptions lists no pods if there is no exception', async () => {
+  const cluster = await startCluster();
+  await cluster.run('protect cluster --yes');
+  const lists = await recordLists(cluster, 'policy exceptions -A');
+  expect(lists.map(({ resource }) => resource)).toEqual(['clusterworkloadpolicies', 'workloadpolicies']);
+});
+
 it("promote lists a namespace's policies once, although it writes several proposals", async () => {
   const cluster = await startCluster({ learning: true });
   for (const name of ['web', 'db', 'cache']) await cluster.deploy(name);

@@ -16,6 +16,8 @@ const SIMPLE_SELECTOR = /^(?:!(?<absent>[\w./-]+)|(?<present>[\w./-]+)(?:=(?<val
  * order to write it back, must use the plain client.
  */
 export class ClusterReader implements ApiClient {
+  /** Whether the lists have only the objects of a few workloads; see `narrowToWorkloads`. */
+  readonly isNarrowed: boolean = false;
   readonly #client: ApiClient;
   readonly #lists = new Map<string, Promise<readonly KubeObject[]>>();
   readonly #responses = new Map<string, Promise<unknown>>();
@@ -47,7 +49,12 @@ export class ClusterReader implements ApiClient {
           namespace === undefined || metadata.namespace === namespace;
         return all.filter((object) => isInScope(object) && (matches?.(object) ?? true));
       }
-      const request = { path: collectionPath(resource, namespace), query: { labelSelector: selector } };
+      const request = {
+        path: collectionPath(resource, namespace),
+        query: { labelSelector: selector },
+        // This field is half of a pod. For other kinds, it shows which tool deploys the object.
+        skipsManagedFields: resource.plural === 'pods',
+      };
       return (await listAllPages(this.#client, request)).objects.toSorted(byNamespaceAndName);
     });
   }
@@ -81,6 +88,6 @@ function toMatcher(selector: string | undefined): ((object: KubeObject) => boole
   };
 }
 
-function byNamespaceAndName({ metadata: one }: KubeObject, { metadata: other }: KubeObject): number {
+export function byNamespaceAndName({ metadata: one }: KubeObject, { metadata: other }: KubeObject): number {
   return compareText(one.namespace ?? '', other.namespace ?? '') || compareText(one.name, other.name);
 }

@@ -57,10 +57,9 @@ export const exceptions: RunCommand = async ({ terminal, connect, now }, _operan
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
   const { reader, namespace: own } = await connect();
   const namespace = options.flag('all-namespaces') ? undefined : own;
-  const [ofCluster, objects, containers] = await Promise.all([
+  const [ofCluster, objects] = await Promise.all([
     listClusterPolicies(reader).catch(ignoreForbidden),
     listObjects(reader, POLICIES, namespace),
-    fetchCheckedContainers(reader, namespace),
   ]);
   const sources = (ofCluster ?? []).map(clusterPolicyOrOutlineOf);
   const policies = objects.map(policyOrOutlineOf);
@@ -88,12 +87,13 @@ export const exceptions: RunCommand = async ({ terminal, connect, now }, _operan
     if (exceptionProblem !== undefined)
       terminal.note(escapeUnprintable(`warning: policy ${metadata.name}: ${exceptionProblem}`));
   }
-  const rows = holders
+  const listed = holders
     .flatMap((policy) => listExceptions(policy, now().getTime()))
-    .filter((each) => namespace === undefined || (each.namespace ?? namespace) === namespace)
-    .map((each): ExceptionRow =>
-      containers ? { ...each, containers: findCovered(containers, each, each).length } : each,
-    );
+    .filter((each) => namespace === undefined || (each.namespace ?? namespace) === namespace);
+  const containers = listed.length > 0 ? await fetchCheckedContainers(reader, namespace) : undefined;
+  const rows = listed.map((each): ExceptionRow =>
+    containers ? { ...each, containers: findCovered(containers, each, each).length } : each,
+  );
   const empty = `No exceptions found${inNamespace(namespace)}.`;
   // A terminal gets the whole CHANGE, which moves below its row if it does not fit.
   const isPiped = format.kind === 'table' && !format.wide && terminal.screen?.widths.stdout === undefined;

@@ -13,6 +13,7 @@ import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { printExplanation, toData } from '../views/advice/explanation.ts';
 import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 import { describeFoundRunning, describeGaps } from '../views/violations/undenied-runs.ts';
+import { narrowToWorkloads } from '../model/workload-reader.ts';
 
 /**
  * Matches the paths of memory files and deleted files, such as `/memfd:x` and `/tmp/x (deleted)`. A violation can have
@@ -32,8 +33,9 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   const path = parsePath(pathText);
   const caller = parseCaller(options.text('caller'));
 
-  const connection = await context.connect();
-  const found = await findPod(connection, note);
+  const whole = await context.connect();
+  const found = await findPod(whole, note);
+  const connection = await narrowToWorkloads(whole, found.podWorkload ? [found.podWorkload] : []);
   const container = containerOf(found.pod, options.text('container'), terminal.note);
   const { exec, events } = await readExec(context, connection, {
     ...found,

@@ -13,15 +13,31 @@ import type { Event, Pod } from '../base/kube-types.ts';
 import { nodeOf } from '../cluster/components.ts';
 import type { NamespaceContents } from './namespace.ts';
 
+/** The most pods whose Events are requested one by one. The API server reads all Events of the namespace each time. */
+const MAX_SINGLE_PODS = 8;
+
 /**
  * Reads the latest Event that an agent wrote for each container, and the earlier Events about containers that started
  * unchecked. Returns undefined if Events cannot be listed.
+ * @param pods the only pods whose Events are needed
  */
 export async function findContainerEvents(
   client: ApiClient,
   namespace: string | undefined,
+  pods?: readonly Pod[],
 ): Promise<readonly ContainerEvent[] | undefined> {
-  return await listContainerEvents(client, namespace, `source=${AGENT_COMPONENT}`);
+  const ofAgents = `source=${AGENT_COMPONENT}`;
+  const names = new Set(pods?.map(({ metadata }) => metadata.name));
+  if (pods === undefined || names.size > MAX_SINGLE_PODS)
+    return await listContainerEvents(client, namespace, ofAgents);
+  const lists = await Promise.all(
+    Array.from(names, async (podName) => {
+      // The name of a deleted pod comes from a violation, and must not be able to change the selector.
+      const name = podName.replaceAll(/[\\,=]/g, '\\$&');
+      return await listContainerEvents(client, namespace, `${ofAgents},involvedObject.name=${name}`);
+    }),
+  );
+  return lists.every((each) => each !== undefined) ? lists.flat() : undefined;
 }
 
 /**

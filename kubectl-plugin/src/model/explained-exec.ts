@@ -38,10 +38,11 @@ export async function readExec(
   const { reader, namespace } = connection;
   const labels = labelsOf(pod);
   const nodeName = nodeOf(pod);
+  const listed = workload && (await readNamespace(reader, namespace, PODS_AND_OBJECTS)).workload(workload);
   const [policies, { agentNodes, productNamespaces, outage }, events] = await Promise.all([
     readPolicies(connection, labels.get(POLICY_LABEL), terminal.note),
     findAgents(reader),
-    findContainerEvents(reader, namespace),
+    findContainerEvents(reader, namespace, [pod, ...(listed?.allPods ?? [])]),
   ]);
   const running = pod.status?.containerStatuses?.find(
     ({ name, state }) => name === container && state?.running,

@@ -11,6 +11,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Pod } from '../base/kube-types.ts';
 import { oncePerObject } from '../base/memoize.ts';
 import { type AgentFacts, findAgents, findInstallation } from '../cluster/agent-standings.ts';
+import { ClusterReader } from '../cluster/cluster-reader.ts';
 import {
   errorsOf,
   findObject,
@@ -116,6 +117,10 @@ export async function readNamespaces(
     objects?.forEach(orError(parse));
     return objects;
   }
+  async function listEvents() {
+    const isNarrowed = client instanceof ClusterReader && client.isNarrowed;
+    return await findContainerEvents(client, scope, isNarrowed ? await list(PODS, needs.pods) : undefined);
+  }
   // The pods are requested before the agents, so that a ClusterReader can take the agents' pods from a list of all pods.
   const [policies, proposals, pods, objects, agents, agentEvents] = await Promise.all([
     listParsed(POLICIES, needs.policies, parsePolicy),
@@ -128,7 +133,7 @@ export async function readNamespaces(
       }),
     ),
     needs.agents && (needs.agents === 'serving' ? findAgents(client) : findInstallation(client)),
-    needs.events && findContainerEvents(client, scope),
+    needs.events && listEvents(),
   ]);
   const containerEvents = await withGateRefusals(client, scope, agentEvents, { pods, agents });
   const owners = await readPodOwners(client, (needs.objects ? pods?.filter(hasUnlistedOwner) : pods) ?? []);

@@ -26,6 +26,7 @@ import {
 import { toWorkloadObject } from './workload-object.ts';
 import { PODS_AND_OBJECTS, readNamespace, readNamespaces } from './namespace-reader.ts';
 import type { Namespace } from './namespace.ts';
+import { narrowToWorkloads } from './workload-reader.ts';
 
 /** A pod or a pod template, with its workload. */
 export interface WorkloadPod {
@@ -96,8 +97,8 @@ export function findNamedPods(namespace: Namespace, named: WorkloadReference): r
  * unscheduled pod. Throws a PluginError if the workload is not found.
  */
 export async function findWorkloadPod(connection: Connection, operand: string): Promise<WorkloadPod> {
-  const { reader, namespace } = connection;
   const named = await resolveWorkload(operand, () => Promise.resolve(connection));
+  const { reader, namespace } = await narrowToWorkloads(connection, [named]);
   const pods = findNamedPods(await readNamespace(reader, namespace, PODS_AND_OBJECTS), named);
 
   const newestFirst = pods.toSorted((one, other) => createdMsOf(other.pod) - createdMsOf(one.pod));

@@ -16,7 +16,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath } from '@runtime-enforcer/kube/resource-path';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
-import { ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';
+import { ignoreForbidden, PODS } from '../cluster/objects.ts';
 import { findWorkloadOf, type PodOwners, readPodOwners, toOwnerKey } from '../cluster/pod-owners.ts';
 
 type Scope = Pick<PolicyException, 'workload' | 'image'>;
@@ -55,13 +55,13 @@ export async function isInForce(
   // policy applied to unlabelled pods until this change (`wasImplicit`). A node that has not loaded the change (`late`)
   // may still enforce the policy for those pods, so that case needs the checks below.
   if (status.phase === 'Ready' && (late.length === 0 || coverage.wasImplicit !== true)) return true;
-  const names = new Set<string | undefined>(late.map(({ nodeName }) => nodeName));
   if (!mayLeaveOutLateNodes(status, coverage)) return false;
 
   const { namespace, name } = policy.metadata;
-  const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
+  const lists = late.map(async ({ nodeName }) => await listPodsOfNode(client, nodeName, namespace));
+  const pods = await Promise.all(lists).catch(ignoreForbidden);
   if (pods === undefined) return status.phase === 'Ready';
-  const onLateNodes = pods.filter((pod) => names.has(pod.spec?.nodeName) && isStaying(pod));
+  const onLateNodes = pods.flat().filter(isStaying);
   const owners = await readPodOwners(client, onLateNodes);
   const { scopes = [{}], wasImplicit = false, joining } = coverage;
   function isCovered(pod: Pod): boolean {
@@ -89,10 +89,8 @@ export async function areCopiesInForce(
       namespacesByNode.getOrInsertComputed(nodeName, () => new Set()).add(metadata.namespace);
   }
   for (const [nodeName, namespaces] of namespacesByNode) {
-    const query = { fieldSelector: `spec.nodeName=${nodeName}` };
-    const listed = await listAllPages(client, { path: collectionPath(PODS), query }).catch(ignoreForbidden);
-    if (listed === undefined) return false;
-    const pods = listed.objects as Pod[];
+    const pods = await listPodsOfNode(client, nodeName).catch(ignoreForbidden);
+    if (pods === undefined) return false;
     if (pods.some((pod) => namespaces.has(pod.metadata.namespace) && isStaying(pod))) return false;
   }
   return true;
@@ -113,6 +111,15 @@ function mayLeaveOutLateNodes(status: WorkloadPolicyStatus, { scopes }: Coverage
   // A node that has failed may refuse the policy's next pod, or run that pod unchecked. So keep waiting for such a
   // node, even if it runs no affected pod now. This does not apply if only exceptions were changed (`scopes` is set).
   return scopes !== undefined || late.every(({ code }) => code !== 'Failed');
+}
+
+async function listPodsOfNode(
+  client: ApiClient,
+  nodeName: string,
+  namespace?: string,
+): Promise<readonly Pod[]> {
+  const query = { fieldSelector: `spec.nodeName=${nodeName}` };
+  return (await listAllPages(client, { path: collectionPath(PODS, namespace), query })).objects;
 }
 
 function isStaying(pod: Pod): boolean {

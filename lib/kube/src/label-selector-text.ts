@@ -75,6 +75,27 @@ export function parseLabelSelector(text: string): LabelSelector {
   return selector;
 }
 
+/** Returns a label selector in the syntax that {@link parseLabelSelector} and the API server read. */
+export function formatLabelSelector(selector: LabelSelector): string {
+  return selector.map(formatRequirement).join(',');
+}
+
+function formatRequirement(each: Requirement): string {
+  switch (each.operator) {
+    case 'In':
+    case 'NotIn':
+      return `${each.key} ${each.operator.toLowerCase()} (${each.values.join(',')})`;
+    case 'Exists':
+      return each.key;
+    case 'DoesNotExist':
+      return `!${each.key}`;
+    case 'Gt':
+      return `${each.key}>${each.value}`;
+    case 'Lt':
+      return `${each.key}<${each.value}`;
+  }
+}
+
 function tokensOf(text: string): string[] {
   if (text.length > MAX_CHARACTERS)
     throw new LabelSelectorError(`it has more than ${MAX_CHARACTERS} characters`);

@@ -185,7 +185,7 @@ async function createWorkload(contents: ClusterContents, name: string, labels = 
   const metadata = ownedBy('ReplicaSet', `${name}-${HASH}`);
   for (const pod of podsOf(name))
     await contents.pod(pod, {
-      labels: { ...labels, 'pod-template-hash': HASH },
+      labels: { app: name, ...labels, 'pod-template-hash': HASH },
       metadata,
     });
 }

@@ -17,6 +17,7 @@ import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts
 import type { Namespace } from '../../model/namespace.ts';
 import { isPartOfOwner, type Workload } from '../../model/workload.ts';
 import { workloadNotFound } from '../../model/workload-names.ts';
+import { narrowToWorkloads } from '../../model/workload-reader.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import type { Plan } from '../plan.ts';
 import { withoutFutileWaits } from './break-glass.ts';
@@ -43,11 +44,13 @@ export async function planNamespacePause(
  * @throws PluginError if a workload is not found, or is only a part of a workload
  */
 export async function planWorkloadPause(
-  connection: Connection,
+  whole: Connection,
   workloads: readonly WorkloadReference[],
   request: MonitorRequest,
   operands = workloads.map(workloadOperand),
 ): Promise<Plan> {
+  // The exception applies only to the named workloads, so it does not matter which others share their policies.
+  const connection = await narrowToWorkloads(whole, workloads);
   const { reader, namespace } = connection;
   const isEnding = parseEnd(request.time, clusterNow()) === undefined;
   const needs = { ...PODS_AND_OBJECTS, policies: 'required', agents: 'installed' } as const;
