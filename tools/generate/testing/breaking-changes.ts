@@ -25,4 +25,5 @@ export const BREAKING_CHANGES: readonly BreakingChange[] = [
     step: 'Before a rollback, run `doctor --rollback-to 0.11.0`',
     lines: /--rollback-to 0\.10\.0/,
   },
+  { step: 'If you run the plugin in a pod with a kubeconfig whose context has no namespace, pass `-n`' },
 ];
