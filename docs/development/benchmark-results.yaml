@@ -1,8 +1,10 @@
 # The latest results of the benchmarks, under the command that measures them. benchmarks.md has the methods and the
 # hardware. A figure has one value, or one value for each kernel, size or column.
+# `release` is the release for which a group was measured.
 # After you change a value, run `npm run generate`, which rewrites the tables of the manual.
 
 npm run bench -- node:
+  release: 0.11.0
   node.idle: 0.465
   node.idle_20: 0.65
   node.idle_100: 1.16
@@ -20,6 +22,7 @@ npm run bench -- node:
   node.bare_working_set_mib: 68
 
 npm run bench -- exec:
+  release: 0.11.0
   exec.image_files.3: { '5.10': 318, '6.1': 402, '6.12': 278, '7.3': 319 }
   exec.allowed.3: { '5.10': 1115, '6.1': 1119, '6.12': 879, '7.3': 955 }
   # A denied exec takes about 550 instructions more than a repeated violation in monitor mode, because the eBPF program
@@ -59,6 +62,7 @@ npm run bench -- exec:
   exec.policies_4.listed: { '6.12': 1930 }
 
 npm test -- hardened:
+  release: 0.11.0
   blinded.exec.image_files.3: 424 # 53 % more than without hardening
   blinded.exec.allowed.3: 1195 # 36 % more
   blinded.exec.denied.3: 3228 # 33 % more
@@ -66,6 +70,7 @@ npm test -- hardened:
 # `exec` and `script` measure the interpreter hook for a program and for a script. `executable` is an executable
 # mapping, and `other` is any other mapping. `mprotect` makes a file executable, and `open` opens a file for reading.
 npm run bench -- mappings:
+  release: 0.6.0
   mappings.exec.checked: 18
   mappings.exec.unchecked: 18
   mappings.script.checked: 165
@@ -84,6 +89,7 @@ npm run bench -- mappings:
 # Each `mmap` includes its `munmap`. The suffix `.copies` means no return probes, `.execs` means probes for execs only,
 # and `.mappings` means probes for mappings too.
 npm run bench -- probes:
+  release: 0.10.0
   probes.exec.copies: 137263
   probes.exec.execs: 139459
   probes.exec.mappings: 144540
@@ -99,23 +105,28 @@ npm run bench -- probes:
   probes.exec_percent: 1.6 # Over four boots, the probes added 1.0 to 3.8 % to the mean of the execs.
 
 npm run bench -- load:
+  release: 0.2.0
   load.policies_per_second: 8296
 
 npm run bench -- memory:
+  release: 0.2.0
   memory.fixed_bytes: 4976640
   memory.per_policy_bytes: 5321
 
 npm run bench -- nri:
+  release: 0.2.0
   nri.start_p50_ms: 0.5
   nri.start_p99_ms: 2.2
   nri.echo_p99_ms: 0.8
   nri.start_p99_ratio: 2.6
 
 npm run bench -- rss:
+  release: 0.2.0
   rss.idle_mib: 72
   rss.policies_10000_mib: 150
 
 npm run bench -- agent:
+  release: 0.11.0
   agent.edit_to_enforced_p50_ms: 7
   agent.edit_to_enforced_p99_ms: 12
   agent.nri_start_p50_ms: 1.3
@@ -136,25 +147,27 @@ npm run bench -- agent:
   agent.journal_recover_ratio: 2.0
 
 npm run bench -- hold:
+  release: 0.8.0
   hold.agent_ms: 84
   hold.controller_ms: 171
 
 npm run bench -- connect:
+  release: 0.8.0
   connect.options.first_ms: 686
   connect.options.again_ms: 236
   connect.options.start_ms: 61
   connect.options.records_ms: 17492
-  connect.services.first_ms: 596
-  connect.services.again_ms: 972
-  connect.services.start_ms: 480
-  connect.services.records_ms: 5696
+  connect.most_services.first_ms: 596
+  connect.most_services.again_ms: 972
+  connect.most_services.start_ms: 480
+  connect.most_services.records_ms: 5696
   connect.candidates.first_ms: 802
   connect.candidates.again_ms: 1166
   connect.candidates.start_ms: 654
   connect.candidates.records_ms: 13031
-  connect.answer_ms: 1166
 
 npm run bench -- age:
+  release: 0.6.0
   age.fresh.controller_data_mib: 17.2
   age.aged.controller_data_mib: 18.9
   age.controller_data_ratio: 1.10
@@ -172,6 +185,7 @@ npm run bench -- age:
   age.stored_ratio: 1.11
 
 npm run bench -- controller:
+  release: 0.2.0
   controller.status_cpu_ratio: 0.49
   controller.promote_p99_ms: 32
   controller.violation_to_status_p99_ms: 789
@@ -180,6 +194,7 @@ npm run bench -- controller:
 # With 1,000 agents, the longest review took 0.4 s, a quiet workload waited at most 2.5 s, and the first burst caused
 # 514 to 630 writes a minute. The 4 failed reviews were among 1,667.
 npm run bench -- storm:
+  release: 0.6.0
   controller.storm_lost_streams: { 2000 agents: 0, 5000 agents: 0 }
   controller.storm_failed_reviews: { 2000 agents: 0, 5000 agents: 0 }
   controller.storm_review_median_ms: { 2000 agents: 8, 5000 agents: 48 }
@@ -208,6 +223,7 @@ npm run bench -- storm:
   controller.storm_scrape_kib: 109
 
 npm run bench -- cluster:
+  release: 0.4.0
   cluster.rollout_mb: { 30 agents: 34.8, 300 agents: 347.9 }
   cluster.rollout_requests: { 30 agents: 1438, 300 agents: 14398 } # 48 for each node
   cluster.rollout_node_mb: { 30 agents: 1.2, 300 agents: 1.2 }
@@ -222,6 +238,7 @@ npm run bench -- cluster:
   # either.
 
 npm run bench -- admission:
+  release: 0.9.0
   admission.pod_without_policies_ms: 9
   admission.labelled_pod_ms: 10
   admission.pod_ms: 159
@@ -232,6 +249,7 @@ npm run bench -- admission:
   admission.nri_pod_ms: 711
 
 npm run bench -- binding:
+  release: 0.10.0
   binding.old_node_added_median_ms: 1.4
   binding.old_node_added_p99_ms: 2.7
   binding.new_node_added_median_ms: 1.8
@@ -243,19 +261,22 @@ npm run bench -- binding:
   binding.status_added_median_ms: 0.5 # The 99th percentile is within the noise.
 
 npm run bench -- cluster-policy:
+  release: 0.3.0
   cluster_policy.mode_change_s: 12
 
 npm run bench -- plugin:
+  release: 0.2.0
   plugin.help_ms: 75
   plugin.list_ms: 178
   plugin.complete_ms: 158
   plugin.list_10000_s: 0.94
-  plugin.size_mib: 119
+  plugin.size_mib: 119 # Measured for release 0.10.0.
   plugin.baseline_node_ms: 51
   plugin.baseline_server_ms: 3
 
 # Measured with Node.js 26 on two busy cores of an AMD EPYC. Only the ratios repeat on such a machine.
 npm run bench -- plugin-calls:
+  release: 0.11.0
   plugin.small.kubectl_cpu_ms: 127
   plugin.small.workloads_ratio: 2.87
   plugin.small.violations_ratio: 3.20
@@ -268,14 +289,16 @@ npm run bench -- plugin-calls:
 # The three figures of `violations` are for 540, 5,400 and 15,012 violations.
 # Neither `plugin.together.worst_growth` nor `plugin.spread.worst_growth` was above 6.
 npm run bench -- plugin-growth:
+  release: 0.10.0
   plugin.together.violations_cpu_s: 0.46
   plugin.together.violations_large_cpu_s: 1.4
   plugin.violations_15000_cpu_s: 2.9
   plugin.together.page_overview_cpu_s: 0.73
   plugin.together.page_overview_large_cpu_s: 4.4
 
-# The processor times are those of 0.9.0, and `released` is 0.7.0.
+# `released` is 0.7.0.
 npm run bench -- workloads:
+  release: 0.8.0
   workloads.ratio: 1.1
   workloads.grant_released_cpu_s: 9.7
   workloads.grant_cpu_s: 5.9
@@ -294,6 +317,7 @@ npm run bench -- workloads:
   workloads.list_cpu_ratio: 0.93
 
 npm run bench -- waits:
+  release: 0.5.0
   waits.namespace_median_ms: 472
   waits.namespace_max_ms: 586
   waits.cluster_median_ms: 530
@@ -304,12 +328,14 @@ npm run bench -- waits:
   waits.violation_max_ms: 1383
 
 npm run bench -- ui:
+  release: 0.2.0
   ui.lists_ms: 4605
   ui.first_view_ms: 516
   ui.change_median_ms: 202
   ui.change_max_ms: 308
 
 npm run bench -- growth:
+  release: 0.4.0
   growth.100_agents.rss_mib: 134
   growth.1000_agents.rss_mib: 268
   growth.5000_agents.rss_mib: 796
@@ -339,6 +365,7 @@ no command:
 # `attempts` counts the forbidden execs that the first pod tried, and `ran` those that succeeded. The columns `later_*`
 # are those of the pod that was created during the fault.
 npm test -- faults:
+  release: 0.9.0
   agent killed (SIGKILL): { seconds: 32, attempts: 662, ran: 0, later_attempts: 57, later_ran: 0 }
   rollout of the agents: { seconds: 39, attempts: 688, ran: 0, later_attempts: 486, later_ran: 0 }
   containerd killed: { seconds: 25, attempts: 506, ran: 0, later_attempts: 59, later_ran: 0 }
@@ -361,36 +388,44 @@ npm test -- faults:
 
 # The new agent's predecessor was 0.9.0. No creation or start of a container was refused.
 RUNTIME_ENFORCER_SUITE=handover npm test -- cluster-agent:
+  release: 0.9.2
   protected containers of an upgrade and a rollback: { started: 20, denied: 20 }
   unprotected containers of an upgrade and a rollback: { started: 9, ran: 9 }
 
 # `attempts` and `ran` count the forbidden execs of a running container. `started` counts the new containers.
 RUNTIME_ENFORCER_SUITE=failed-upgrades npm test -- faults:
+  release: 0.10.0
   the new agent exits at once: { attempts: 2764, ran: 0, started: 7, unchecked: 0 }
   the new agent runs out of memory: { attempts: 3077, ran: 0, started: 7, unchecked: 0 }
   the new agent never becomes ready: { attempts: 6433, ran: 0, started: 7, unchecked: 0 }
   the new agent is replaced by a second upgrade: { attempts: 1861, ran: 0, started: 5, unchecked: 0 }
 
 RUNTIME_ENFORCER_SUITE=slow-stop npm test -- faults:
+  release: 0.10.0
   short pods beside a stopping pod: { ran: 42, slowest_s: 10, unchecked: 0 }
 
 RUNTIME_ENFORCER_SUITE=gate-events npm test -- faults:
+  release: 0.11.0
   proportional set size of the gates on the host and in the pod, MiB: 1.8
 
 RUNTIME_ENFORCER_SUITE=gate-upgrades npm test -- faults:
+  release: 0.11.0
   forbidden execs during an upgrade from 0.10.0, a rollback and a failed upgrade: { attempts: 6054, ran: 0 }
   seconds from helm uninstall with a dead agent until a waiting container starts, gate in the pod: 119
 
 RUNTIME_ENFORCER_SUITE=gate-resets npm test -- faults:
+  release: 0.11.0
   seconds from helm uninstall with a dead agent until a waiting container starts, gate on the host: 118
 
 RUNTIME_ENFORCER_SUITE=gate-outage npm test -- faults:
+  release: 0.11.0
   seconds from helm uninstall with a dead agent until a waiting container starts, node reset just after: 173
   seconds from a reset until the protected pod starts: 197
   seconds from that reset until the agent is ready: 317
 
 # Seconds from the gate's first refusal after a reset until the agent's pod starts.
 RUNTIME_ENFORCER_SUITE=gate-daemon-sets npm test -- faults:
+  release: 0.11.0
   an ordinary reset: 2
   the agent's volume is 90 s late: 134
   the agent needs a protected network plugin: 174
@@ -398,6 +433,7 @@ RUNTIME_ENFORCER_SUITE=gate-daemon-sets npm test -- faults:
 
 # `skips` has one count for each answer. benchmarks.md shows how to choose the kernel.
 RUNTIME_ENFORCER_TEST_NAME='figures of skips' npm test -- kernel:
+  release: 0.10.0
   Linux 7.3, exec, ordinary: { skips: [55, 2, 4, 12], forbidden: 375, passed: 0, killed: 0 }
   Linux 7.3, exec, attack: { skips: [867, 0, 0, 0], forbidden: 50000, passed: 0, killed: 0 }
   Linux 7.3, exec, real-time attack: { skips: [1112, 17, 0, 0], forbidden: 50002, passed: 0, killed: 0 }
@@ -413,6 +449,7 @@ RUNTIME_ENFORCER_TEST_NAME='figures of skips' npm test -- kernel:
 
 # On Linux 7.3. The loads of execs ran for 50 s, and those of mappings for 20 s. `skips` has one count for each copy.
 RUNTIME_ENFORCER_TEST_NAME='figures of copies' npm test -- kernel:
+  release: 0.7.0
   copies, exec, ordinary: { execs: 17193, skips: [735, 307, 322], forbidden: 929, passed: 0 }
   copies, exec, attack: { execs: 58124, skips: [3778, 190, 9], forbidden: 54520, passed: 7 }
   copies, exec, real-time attack: { execs: 67212, skips: [7063, 334, 8], forbidden: 66566, passed: 8 }

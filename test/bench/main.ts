@@ -80,6 +80,11 @@ const BENCHES: readonly {
     partOf: 'plugin',
     load: async () => (await import('./plugin-calls/calls.ts')).benchPluginCalls,
   },
+  {
+    name: 'plugin-lists',
+    partOf: 'plugin',
+    load: async () => (await import('./plugin-lists/lists.ts')).benchPluginLists,
+  },
   { name: 'workloads', load: async () => (await import('./plugin.ts')).benchWorkloads },
   { name: 'waits', load: async () => (await import('./waits.ts')).benchWaits },
   { name: 'admission', load: async () => (await import('./admission.ts')).benchAdmission },

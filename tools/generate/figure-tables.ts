@@ -3,8 +3,14 @@ import { parse } from 'yaml';
 import { judge } from '../bench/limits.ts';
 import { withSection } from './markdown.ts';
 
-/** The values of each figure by column, such as `6.12` or `300 agents`. A single value is in the column `measured`. */
-export type Results = ReadonlyMap<string, Readonly<Record<string, unknown>>>;
+interface Result {
+  /** The release for which the figure was measured. It is undefined for a figure that is not of this project. */
+  readonly release: string | undefined;
+  /** The values by column, such as `6.12` or `300 agents`. A single value is in the column `measured`. */
+  readonly values: Readonly<Record<string, unknown>>;
+}
+
+export type Results = ReadonlyMap<string, Result>;
 
 const STABLE_KERNEL = '6.12';
 
@@ -18,11 +24,15 @@ const LIMIT_TABLES = {
 
 /** @throws Error if the text has a figure twice */
 export function parseResults(text: string): Results {
-  const results = new Map<string, Record<string, unknown>>();
-  for (const figures of Object.values(parse(text) as Record<string, Record<string, unknown>>)) {
+  const results = new Map<string, Result>();
+  for (const group of Object.values(parse(text) as Record<string, Record<string, unknown>>)) {
+    const { release, ...figures } = group;
     for (const [figure, value] of Object.entries(figures)) {
       if (results.has(figure)) throw new Error(`the results have ${figure} twice`);
-      results.set(figure, typeof value === 'object' ? { ...value } : { measured: value });
+      results.set(figure, {
+        release: typeof release === 'string' ? release : undefined,
+        values: typeof value === 'object' ? { ...value } : { measured: value },
+      });
     }
   }
   return results;
@@ -32,7 +42,7 @@ export function parseResults(text: string): Results {
 export function withCosts(page: string, results: Results): string {
   const compare = (label: string, figure: string, unit: string, version: string, column?: string) => [
     label,
-    `${formatFigure(results, figure, column)}${unit}`,
+    `${formatFigure(results, figure, column)}${unit} (${releaseOf(results, figure)})`,
     `${formatFigure(results, `kubewarden.${figure}`, column)}${unit} (version ${version})`,
   ];
   const table = toTable([
@@ -56,7 +66,7 @@ export function withCosts(page: string, results: Results): string {
 export function withUserFigures(page: string, results: Results): string {
   const exec = (label: string, figure: string) => [label, formatFigure(results, figure, STABLE_KERNEL)];
   const execs = toTable([
-    ['The program is', 'Added instructions'],
+    ['The program is', `Added instructions in ${releaseOf(results, 'exec.allowed.3')}`],
     exec('allowed as a file of the image', 'exec.image_files.3'),
     exec('on the allow-list', 'exec.allowed.3'),
     exec('denied, and was denied before', 'exec.denied.3'),
@@ -66,9 +76,10 @@ export function withUserFigures(page: string, results: Results): string {
   const delay = (label: string, figure: string, unit: string) => [
     `${label} (\`npm run bench -- ${figure.replace(/\..*/, '')}\`)`,
     `${formatFigure(results, figure)} ${unit}`,
+    releaseOf(results, figure),
   ];
   const delays = toTable([
-    ['Delay', 'Measured'],
+    ['Delay', 'Measured', 'Release'],
     delay('added to the start of a container', 'agent.nri_start_p99_ms', 'ms'),
     delay('from the edit of a policy to its enforcement', 'agent.edit_to_enforced_p99_ms', 'ms'),
     delay("from a violation to the policy's status", 'controller.violation_to_status_p99_ms', 'ms'),
@@ -83,7 +94,7 @@ export function withUserFigures(page: string, results: Results): string {
  * @throws Error if such a figure has a column that no table shows
  */
 export function withLimitedFigures(page: string, results: Results): string {
-  const limited = [...results].flatMap(([figure, values]) => {
+  const limited = [...results].flatMap(([figure, { values }]) => {
     const bar = judge(figure, 0, `${STABLE_KERNEL}.`)?.bar;
     return bar === undefined ? [] : [{ figure, values, bar }];
   });
@@ -107,14 +118,21 @@ export function withLimitedFigures(page: string, results: Results): string {
             : text;
         }),
         `${bar.bound === 'at least' ? 'at least ' : ''}${bar.must.toLocaleString('en-US')}`,
+        releaseOf(results, figure),
       ]);
-    filled = withSection(filled, section, toTable([['figure', ...columns, 'limit'], ...rows]));
+    filled = withSection(filled, section, toTable([['figure', ...columns, 'limit', 'release'], ...rows]));
   }
   return filled;
 }
 
+function releaseOf(results: Results, figure: string): string {
+  const release = results.get(figure)?.release;
+  if (release === undefined) throw new Error(`the results do not name the release of ${figure}`);
+  return release;
+}
+
 function formatFigure(results: Results, figure: string, column = 'measured'): string {
-  const value = results.get(figure)?.[column];
+  const value = results.get(figure)?.values[column];
   if (typeof value !== 'number') throw new Error(`the results have no number for ${figure} (${column})`);
   return value.toLocaleString('en-US');
 }
