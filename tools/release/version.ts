@@ -5,7 +5,7 @@ import { parse } from 'yaml';
 import { runHostCommand } from '../host/host-command.ts';
 
 /** The last release that has no git tag. Every later release is the commit with the tag `vVERSION`. */
-export const LAST_UNTAGGED = { version: '0.10.0', commit: 'f7805362b1c639f37c19e99971315dd3aacb6c98' };
+export const LAST_UNTAGGED = { version: '0.11.0', commit: 'cef971c3b51ab693a715ec8acc1ca6ab774b69db' };
 
 /** The paths in which a change does not need a new version, because they hold nothing that a user runs. */
 const NOT_RELEASED = ['.ci', '.github', 'docs', 'test', '*.md', '*.test.ts', '*/testing/*'];

@@ -40,7 +40,10 @@ interface OwnerRecord {
   readonly pod?: string | undefined;
   /** The process for which the owner has reserved the lock, and the end of that reservation in ms since 1970. */
   readonly successor?: { readonly pid: number; readonly untilMs: number } | undefined;
-  /** Set if the owner marks its answers for the gate. The gate of 0.10.0 is open without this field. */
+  /**
+   * Set if the owner marks its answers for the gate. Only the gate of 0.10.0 reads it, and is open without it. A runtime
+   * that has started that gate keeps it through all upgrades, so without this field its node would silently be ungated.
+   */
   readonly marks?: true | undefined;
 }
 

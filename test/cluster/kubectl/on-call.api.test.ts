@@ -283,7 +283,6 @@ it('fails without a controller, and the controller of the last release ends the 
   const fixture = await createControllerFixture(node.plane);
   onTestFinished(() => fixture.stop());
   await (await fixture.start({ command })).ready();
-  // That controller does not know requested pauses, so it removes them from the copy at once. In the namespace's own
-  // policy, it removes each one at its end.
-  await expect.poll(countPauses).toEqual([0, 1]);
+  // That controller removes the short pause from both policies at its end, and keeps the other one.
+  await expect.poll(countPauses).toEqual([1, 1]);
 });

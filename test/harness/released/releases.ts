@@ -18,12 +18,13 @@ export const UNTAGGED_RELEASES = [
   { name: '0.9.1', version: '0.9.1', commit: 'f779e8825c32a562ef5962ec9ec5c009d94ada2b' },
   { name: '0.9.2', version: '0.9.2', commit: 'b63fe3b039ed1fd72de449608f064120328bc68e' },
   { name: '0.10.0', version: '0.10.0', commit: 'f7805362b1c639f37c19e99971315dd3aacb6c98' },
+  { name: '0.11.0', version: '0.11.0', commit: 'cef971c3b51ab693a715ec8acc1ca6ab774b69db' },
 ] as const;
 
 export type UntaggedRelease = (typeof UNTAGGED_RELEASES)[number];
 
 /** The release whose programs must work beside this version, and to which this version can be rolled back. */
-export const LAST_RELEASE = UNTAGGED_RELEASES[12];
+export const LAST_RELEASE = UNTAGGED_RELEASES[13];
 
 /** The last release that lets protected containers start while their node has no agent. */
 export const LAST_WITHOUT_GATE = UNTAGGED_RELEASES[11];

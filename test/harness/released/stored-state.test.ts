@@ -1,4 +1,4 @@
-import { cp, mkdtemp, readdir, readFile, rm, utimes } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, utimes } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GateReports } from '@runtime-enforcer/agent/cluster/gate-reports';
@@ -9,6 +9,10 @@ import { isPaused } from '@runtime-enforcer/kubectl-plugin/plans/policies/enforc
 import { readIdentityFile } from '@runtime-enforcer/agent/cluster/identity-file';
 import { createImplicitPolicyStore } from '@runtime-enforcer/agent/cluster/implicit-policy-store';
 import { readInitRunFile } from '@runtime-enforcer/agent/cluster/init-run-file';
+import { pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
+import { createStamps } from '@runtime-enforcer/agent/kernel/load/stamps';
+import { Authorships } from '@runtime-enforcer/api/policy/exceptions/authorship';
+import { requestedPausesOf } from '@runtime-enforcer/api/policy/exceptions/requested-pauses';
 import { acquireOwnership } from '@runtime-enforcer/agent/kernel/owner-lock';
 import { InitHistory } from '@runtime-enforcer/agent/pods/init-history';
 import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/container-policies';
@@ -527,6 +531,51 @@ describe.each(UNTAGGED_RELEASES.slice(12))('what 0.10.0 added, as $name stored i
     const policy = valueOf(parseWorkloadPolicy(stored));
     expect(workloadPolicyObject(policy)).toEqual(stored);
     expect(policy.status?.violations).toMatchObject([{ receivedTimestamp: '2026-01-31T12:00:00Z' }]);
+  });
+});
+
+describe.each(UNTAGGED_RELEASES.slice(13))('what 0.11.0 added, as $name stored it', ({ name }) => {
+  useStoredFiles(name);
+
+  it('a requested pause: it keeps its author, and applies to its workload until its end', async () => {
+    const stored = await readJson('requested-pause.json');
+    const policy = valueOf(parseWorkloadPolicy(stored));
+    expect(workloadPolicyObject(policy)).toEqual(stored);
+    const authors = new Authorships(policy);
+    expect(requestedPausesOf(policy).map((pause) => authors.of(pause).user)).toEqual(['olga@example.com']);
+    const modeOf = (workload: string, time: string) =>
+      resolveRules(
+        policy.spec,
+        { container: 'main', workload: { kind: 'Deployment', name: workload } },
+        Date.parse(time),
+      ).mode;
+    expect(modeOf('web', '2099-01-31T11:30:00Z')).toBe('monitor');
+    expect(modeOf('web', '2099-01-31T12:30:00Z')).toBe('protect');
+    expect(modeOf('cart', '2099-01-31T11:30:00Z')).toBe('protect');
+  });
+
+  it('harmless and rulesSince: the status keeps the declaration, its author, and the time of the rules', async () => {
+    const stored = await readJson('harmless-acknowledgement.json');
+    const policy = valueOf(parseWorkloadPolicy(stored));
+    expect(workloadPolicyObject(policy)).toEqual(stored);
+    expect(policy.status).toMatchObject({
+      rulesSince: '2026-01-31T12:30:00Z',
+      acknowledgedViolations: [{ harmless: true, reason: 'a test', acknowledgedBy: 'alice@example.com' }],
+    });
+  });
+
+  it('the stamp of a file check: only the build that wrote it keeps the pinned program', async () => {
+    const stamp = (await readJson('stamp.json')) as { name: string; text: string };
+    const pins = pinDirectory(directory, 1);
+    await mkdir(pins.path);
+    await symlink(stamp.text, join(pins.path, stamp.name));
+    const native = {
+      openPinnedLink: () => ({ programId: 412, [Symbol.dispose]: () => undefined }),
+      pinnedProgram: () => ({ id: 412 }),
+    } as unknown as Parameters<typeof createStamps>[0];
+    const check = { hook: 'mmap', form: 'plain', pinNames: ['mmap'] };
+    expect(await createStamps(native, 'released-build').matches(pins, check)).toBe(true);
+    expect(await createStamps(native, 'another-build').matches(pins, check)).toBe(false);
   });
 });
 

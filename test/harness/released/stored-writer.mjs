@@ -4,8 +4,16 @@
  * Writes each stored format with the modules of a release from 0.1.0+2 on. record.ts calls it.
  */
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, globSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import {
+  appendFileSync,
+  globSync,
+  mkdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { basename, join } from 'node:path';
 import * as fc from 'fast-check';
 
 const API_VERSION = 'runtimeenforcer.kubewarden.io/v1alpha1';
@@ -44,6 +52,7 @@ export async function writeStoredData(sources, version, directory) {
     const patterns = names.map((name) => `{agent,lib/api}/src/**/${name}.ts`);
     return await import(join(sources, globSync(patterns, { cwd: sources })[0]));
   };
+  const loadController = async (path) => await import(join(sources, 'controller/src', `${path}.ts`));
   const hasConditions = version !== '0.1.0';
   const hasExceptions = !['0.1.0', '0.2.0'].includes(version);
   const hasShellCommands = hasExceptions && version !== '0.3.0';
@@ -54,6 +63,7 @@ export async function writeStoredData(sources, version, directory) {
   const marksUnaffectedShells = notesStricterRules && version !== '0.8.0';
   const namesPodInLock = marksUnaffectedShells && version !== '0.9.0';
   const hasGate = namesPodInLock && !['0.9.1', '0.9.2'].includes(version);
+  const hasRequestedPauses = hasGate && version !== '0.10.0';
   const { fakeContainer, fakeEvent, fakeKey, fakeReporting } = await load('fake-kernel');
   const { log, counters } = fakeReporting();
   const failures = (place) => {
@@ -502,10 +512,80 @@ export async function writeStoredData(sources, version, directory) {
       firstObservedTimestamp: '2026-01-31T10:00:00Z',
       lastObservedTimestamp: '2026-01-31T10:00:00Z',
     };
-    const late = (await load('violation-status')).markLateRecords([record], [], '2026-01-31T12:00:00Z');
+    const { markLateRecords } = hasRequestedPauses
+      ? await loadController('status/merging/violation-logs')
+      : await load('violation-status');
+    const late = markLateRecords([record], [], '2026-01-31T12:00:00Z');
     const object = { ...workloadPolicyObject(policy('web')), status: { violations: late } };
     const stored = workloadPolicyObject(valueOf(parseWorkloadPolicy(object)));
     writeFileSync(join(directory, 'late-violation.json'), JSON.stringify(stored));
+  }
+
+  if (hasRequestedPauses) {
+    const plain = workloadPolicyObject(policy('web'));
+    const { exceptions, ...spec } = plain.spec;
+    const object = { ...plain, spec };
+
+    // The controller answers a request for a pause with one merge patch.
+    const { formatPauseRequest } = await load('pause-request');
+    const { PAUSE_REQUEST_ANNOTATION } = await load('api-names');
+    const { workload, until, reason } = EXCEPTIONS[0];
+    const request = { user: 'olga@example.com', time: new Date().toISOString(), workload, until, reason };
+    const annotations = { [PAUSE_REQUEST_ANNOTATION]: formatPauseRequest(request) };
+    const requested = { ...object, metadata: { ...object.metadata, annotations } };
+    const patch = Promise.withResolvers();
+    let queue;
+    (await loadController('exceptions/pause-requests')).addPauseRequests({
+      client: { request: async ({ body }) => patch.resolve(body) },
+      watches: { view: () => ({ get: () => requested, onChange() {} }), run: (each) => (queue = each) },
+      log,
+    });
+    queue.start();
+    queue.add('shop/web');
+    const { metadata } = await patch.promise;
+    await queue.stop();
+    delete metadata.annotations[PAUSE_REQUEST_ANNOTATION];
+    const paused = { ...object, metadata: { ...object.metadata, ...metadata } };
+    writeFileSync(join(directory, 'requested-pause.json'), JSON.stringify(paused));
+
+    // One update of the status records a stricter rule, and declares a violation harmless.
+    const { acknowledgementRequests } = await loadController('status/merging/acknowledgement');
+    const { policyStatus } = await loadController('status/merging/merge-status');
+    const names = await load('api-names');
+    const late = JSON.parse(readFileSync(join(directory, 'late-violation.json'), 'utf8'));
+    const before = valueOf(parseWorkloadPolicy({ ...object, status: late.status }));
+    const { status } = policyStatus({
+      reading: { ok: true, spec: before.spec },
+      generation: 2,
+      before: before.status,
+      verdicts: [],
+      weaknesses: new Map(),
+      pods: 0,
+      podNodes: [],
+      batches: [],
+      rulesSince: '2026-01-31T12:30:00Z',
+      requests: acknowledgementRequests({
+        [`${names.ACKNOWLEDGE_ANNOTATION_PREFIX}0`]: 'a test',
+        [`${names.ACKNOWLEDGED_BY_ANNOTATION_PREFIX}0`]: 'alice@example.com',
+        [`${names.HARMLESS_ANNOTATION_PREFIX}0`]: 'true',
+      }),
+      now: '2026-01-31T13:00:00Z',
+    });
+    const acknowledged = workloadPolicyObject({ ...before, status });
+    writeFileSync(join(directory, 'harmless-acknowledgement.json'), JSON.stringify(acknowledged));
+
+    // A stamp is a symbolic link without a target, which a copy would change. So only its name and text are kept.
+    const pins = (await load('pins')).pinDirectory(directory, 1);
+    const native = {
+      openPinnedLink: () => ({ programId: 412, [Symbol.dispose]() {} }),
+      pinnedProgram: () => ({ id: 412 }),
+    };
+    mkdirSync(pins.path);
+    const stamps = (await load('stamps')).createStamps(native, 'released-build');
+    await stamps.write(pins, { hook: 'mmap', form: 'plain', pinNames: ['mmap'] });
+    const stamp = { name: basename(pins.stamp('mmap')), text: readlinkSync(pins.stamp('mmap')) };
+    writeFileSync(join(directory, 'stamp.json'), JSON.stringify(stamp));
+    rmSync(pins.path, { recursive: true });
   }
 
   if (hasConditions) {
@@ -518,7 +598,10 @@ export async function writeStoredData(sources, version, directory) {
       firstStart: 1_000,
       lastStart: 2_000,
     };
-    const added = (await load('exec-sessions')).addSessions([], [session], 2_000);
+    const { addSessions } = hasRequestedPauses
+      ? await loadController('status/merging/exec-sessions')
+      : await load('exec-sessions');
+    const added = addSessions([], [session], 2_000);
     // Since 0.3.0 the function also returns a count, which is not stored.
     writeFileSync(join(directory, 'sessions.json'), JSON.stringify(added.sessions ?? added));
   }

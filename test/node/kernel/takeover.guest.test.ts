@@ -95,6 +95,7 @@ const USAGES = {
   '0.9.1': initFiles,
   '0.9.2': initFiles,
   '0.10.0': initFiles,
+  '0.11.0': initFiles,
 } satisfies Record<string, Usage>;
 
 describe('an agent after a released one', () => {
