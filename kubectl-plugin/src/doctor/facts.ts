@@ -210,8 +210,13 @@ export function statusesOf({ status }: Pod) {
 
 /** Returns the value of a command-line flag of the controller, read from the arguments of its pod. */
 export function controllerFlag({ controllers }: ClusterFacts, name: string): string | undefined {
+  return flagOf(itemsOf(controllers)[0], name);
+}
+
+/** Returns the value that the arguments of a component's pod give to a flag, as in `--name=value`. */
+export function flagOf(pod: Pod | undefined, name: string): string | undefined {
   const prefix = `--${name}=`;
-  return argsOf(itemsOf(controllers)[0])
+  return argsOf(pod)
     .find((arg) => arg.startsWith(prefix) && arg !== prefix)
     ?.slice(prefix.length);
 }

@@ -30,8 +30,20 @@ export function describePodState(pod: Pod): string {
   const cause = [status, unscheduled, ...ofContainers].find(
     (each) => each?.reason && each.reason !== 'Completed',
   );
-  if (cause === undefined) return status?.phase ?? 'unknown';
-  return [cause.reason, cause.message?.trim().replace(/\.$/, '')].filter(Boolean).join(': ');
+  const state =
+    cause === undefined
+      ? (status?.phase ?? 'unknown')
+      : [cause.reason, cause.message?.trim().replace(/\.$/, '')].filter(Boolean).join(': ');
+  return lacksSandbox(pod) ? `${state}; the kubelet has not set up the pod's network or volumes` : state;
+}
+
+/**
+ * Whether the kubelet cannot start the pod's containers yet, because the pod lacks its network or a volume. After a
+ * reboot, such a pod still has the phase Running, and only its Events show the cause.
+ */
+function lacksSandbox(pod: Pod): boolean {
+  const condition = pod.status?.conditions?.find(({ type }) => type === 'PodReadyToStartContainers');
+  return condition?.status === 'False' && !isFinished(pod);
 }
 
 /**
@@ -49,7 +61,7 @@ export function toInspectCommand(pod: Pod, facts: ClusterFacts): Command {
  * kubelet removes the containers of an evicted pod, and never creates those of a rejected pod.
  */
 function hasLogs(pod: Pod): boolean {
-  if (isFinished(pod)) return false;
+  if (isFinished(pod) || lacksSandbox(pod)) return false;
   if (pod.status?.phase !== 'Pending') return true;
   const { initContainerStatuses = [] } = pod.status;
   return initContainerStatuses.some(

@@ -138,6 +138,54 @@ it('does not call a bare pod without a node protected, and names the new node th
   expect(await rowOf('web')).toMatchObject({ state: 'protected' });
 });
 
+describe("after a reboot, an agent's pod without a network", () => {
+  const ENDED = { terminated: { reason: 'Unknown', exitCode: 255 } };
+
+  /** The healthy facts are from 2026-06-01T00:00:00Z, and the gate opens ten minutes after its first refusal. */
+  async function diagnose(opensAt: string, workloadKind = 'DaemonSet', gateState: object = ENDED) {
+    const agent = pod('agent-1', 'n1', {
+      phase: 'Running',
+      conditions: ['Ready', 'PodReadyToStartContainers'].map((type) => ({ type, status: 'False' })),
+      containerStatuses: [
+        { name: 'agent', state: ENDED },
+        { name: 'gate', state: gateState },
+      ],
+    });
+    const containers = [{ name: 'agent', args: ['--gate-max-wait=10m'] }];
+    const waiting = {
+      namespace: 'mesh',
+      podName: 'cni-1',
+      nodeName: 'n1',
+      workloadKind,
+      policies: [],
+      enforcement: { state: 'enforced' },
+      gateRefusal: { opensAtMs: Date.parse(`2026-06-01T${opensAt}Z`) },
+    };
+    const all = await findings({
+      agents: known([{ ...agent, spec: { ...agent.spec, containers } }]),
+      agentMetrics: new Map(),
+      pods: known([waiting as unknown as PodAndState]),
+    });
+    return all.find(({ check }) => check === 'agents') ?? expect.fail('no finding');
+  }
+
+  it('is said to wait for a DaemonSet that will soon pass, and the checks are not offered for release', async () => {
+    const { message, repair } = await diagnose('00:09:00');
+    expect(message).toMatch(/DaemonSet \(mesh\/cni-1\).* start by 2026-06-01T00:01:15Z .*pod's network/);
+    expect(message).not.toMatch(/release|00:09:00/);
+    expect(repair).toBe('kubectl describe pod agent-1 -n runtime-enforcer');
+  });
+
+  it('gets the time limit and the way to open the gate if no DaemonSet is about to pass', async () => {
+    for (const { message } of [
+      await diagnose('00:05:00'),
+      await diagnose('00:09:00', 'Deployment'),
+      await diagnose('00:09:00', 'DaemonSet', { running: {} }),
+    ])
+      expect(message).toMatch(/the gate opens at .* To open the gate now/);
+  });
+});
+
 describe('an upgrade', () => {
   function upgrading(state: object): Partial<ClusterFacts> {
     const createdAt = (creationTimestamp: string, agent: ReturnType<typeof pod>) => ({
@@ -236,6 +284,21 @@ describe('a DaemonSet that the gate has let start', () => {
     expect(await diagnose(1)).toMatchObject(NAMED);
     const spec = { containers: [{ name: 'controller', args: ['--exempt-namespaces=mesh'] }] };
     expect(await diagnose(1, { controllers: known([{ ...pod('controller-1', 'n1'), spec }]) })).toEqual([]);
+  });
+
+  it('is named as the likely cause if it started before the others', async () => {
+    const uncheckedStarts = ['logs/shipper-1', 'mesh/cni-1'].map((key) => {
+      const [namespace = '', name = ''] = key.split('/');
+      const [reason, message] = ['ContainerStartedUnchecked', DAEMON_SET_CAUSE];
+      return { metadata: { name }, involvedObject: { namespace, name }, reason, message };
+    });
+    expect(await diagnose(0, { uncheckedStarts })).toMatchObject([
+      {
+        subject: 'DaemonSets logs/shipper, mesh/cni',
+        message: expect.stringContaining('waited for mesh/cni, whose pod started first') as unknown,
+      },
+    ]);
+    expect((await diagnose(1))[0]?.message).not.toContain('started first');
   });
 
   it('is not confused with a DaemonSet that is only older than the agent', async () => {

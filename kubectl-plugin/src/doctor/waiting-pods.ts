@@ -1,5 +1,6 @@
 // Reports what the gate does while a node has no agent: the pods that it keeps waiting, and the DaemonSets that it has
 // let start after a reboot.
+import { parseDuration } from '@runtime-enforcer/api/base/duration';
 import {
   isUncheckedDaemonSetStart,
   STARTED_UNCHECKED_EVENT,
@@ -13,11 +14,21 @@ import { nodeOf } from '../cluster/components.ts';
 import type { PodAndState } from '../model/pod-protection.ts';
 import { counted } from '../output/named.ts';
 import { execIn, findCause, samplesOf } from './agent-checks.ts';
-import { aboutNode, type ClusterFacts, type Finding, isAboutNode, itemsOf } from './facts.ts';
+import {
+  aboutNode,
+  type ClusterFacts,
+  type Finding,
+  flagOf,
+  isAboutNode,
+  itemsOf,
+  statusesOf,
+} from './facts.ts';
 import { intendedNodeOf } from './stalled-pods.ts';
 import { exemptNamespacesOf } from './startup-checks.ts';
 
 const SHOWN_PODS = 3;
+/** The two minutes of `STUCK_AFTER_S` in gate/src/opening.c, and the time until the kubelet's next attempt. */
+const DAEMON_SET_WAIT_MS = 135_000;
 
 /**
  * Returns the findings about the agents, with a single finding for each node on which pods wait for the agent. That
@@ -37,7 +48,7 @@ export function withWaitingPods(findings: readonly Finding[], facts: ClusterFact
       check: 'agents',
       severity: 'error',
       subject: known?.subject ?? aboutNode(node),
-      message: prose`${describeWait(pods, facts.nowMs)} ${describeOpening(agents)} ${message}`,
+      message: prose`${describeWait(pods, agents, facts.nowMs)} ${message}`,
       repair,
     };
   });
@@ -45,18 +56,46 @@ export function withWaitingPods(findings: readonly Finding[], facts: ClusterFact
   return [...findings.filter((finding) => !isMerged(finding)), ...merged];
 }
 
-function describeWait(pods: readonly PodAndState[], nowMs: number): string {
-  const names = pods.slice(0, SHOWN_PODS).map(({ namespace, podName }) => `${namespace}/${podName}`);
-  if (pods.length > SHOWN_PODS) names.push('...');
-  const wait = `The gate keeps ${counted(pods.length, 'protected pod')} waiting for the node's agent (${names.join(', ')}).`;
+function describeWait(pods: readonly PodAndState[], agents: readonly Pod[], nowMs: number): Prose {
+  const wait = `The gate keeps ${counted(pods.length, 'protected pod')} waiting for the node's agent (${namePods(pods)}).`;
   // A container in the kubelet's back-off may have been refused in an earlier outage, so the latest time counts.
   const opensAtMs = Math.max(...pods.map(({ gateRefusal }) => gateRefusal?.opensAtMs ?? 0));
+  const ofDaemonSets = pods.filter(({ workloadKind }) => workloadKind === 'DaemonSet');
+  const passesAtMs = findDaemonSetPassMs(agents, opensAtMs);
+  // The wait is about to end by itself, so do not suggest switching the node's checks off.
+  if (ofDaemonSets.length > 0 && passesAtMs !== undefined && passesAtMs > nowMs) {
+    const time = describeEnd(toTimestamp(new Date(passesAtMs)), nowMs);
+    return prose`${wait} The agent's pod may itself be waiting for the pod of a DaemonSet (${namePods(ofDaemonSets)}), such as a network plugin. If the node has just rebooted, the gate lets DaemonSets start by ${time}, and the agent can then start too. Run doctor again after that time.`;
+  }
+  return prose`${wait} ${describeTimeLimit(opensAtMs, nowMs)} ${describeOpening(agents)}`;
+}
+
+function namePods(pods: readonly PodAndState[]): string {
+  const names = pods.slice(0, SHOWN_PODS).map(({ namespace, podName }) => `${namespace}/${podName}`);
+  if (pods.length > SHOWN_PODS) names.push('...');
+  return names.join(', ');
+}
+
+/**
+ * Returns the time by which the pods of DaemonSets start without an agent after a reboot. Returns undefined if they keep
+ * waiting, because the gate has no time limit, or because a container of the agent's pod is running.
+ */
+function findDaemonSetPassMs(agents: readonly Pod[], opensAtMs: number): number | undefined {
+  const hasStarted = agents.flatMap(statusesOf).some(({ state }) => state?.running !== undefined);
+  const maxWaitMs = parseDuration(flagOf(agents[0], 'gate-max-wait') ?? '');
+  if (hasStarted || opensAtMs === 0 || maxWaitMs === undefined || maxWaitMs <= DAEMON_SET_WAIT_MS)
+    return undefined;
+  const firstRefusalMs = opensAtMs - maxWaitMs;
+  return firstRefusalMs + DAEMON_SET_WAIT_MS;
+}
+
+function describeTimeLimit(opensAtMs: number, nowMs: number): string {
   if (opensAtMs === 0)
-    return `${wait} The gate names no time at which it opens. The chart's value agent.gate.maxWait sets that limit.`;
+    return "The gate names no time at which it opens. The chart's value agent.gate.maxWait sets that limit.";
   const time = describeEnd(toTimestamp(new Date(opensAtMs)), nowMs);
   return opensAtMs > nowMs
-    ? `${wait} If no agent comes back, the gate opens at ${time} at the latest, and the pods then start unchecked.`
-    : `${wait} Its time limit ended at ${time}, so the pods start unchecked when the kubelet next tries.`;
+    ? `If no agent comes back, the gate opens at ${time} at the latest, and the pods then start unchecked.`
+    : `Its time limit ended at ${time}, so the pods start unchecked when the kubelet next tries.`;
 }
 
 function describeOpening(agents: readonly Pod[]): Prose {
@@ -84,20 +123,49 @@ export function checkPassedDaemonSets(facts: ClusterFacts): readonly Finding[] {
       !exempt.includes(namespace) &&
       passed.has(`${namespace}/${podName}`),
   );
-  const names = [...new Set(pods.map(({ namespace, workloadName }) => `${namespace}/${workloadName}`))];
+  const names = nameWorkloads(pods);
   if (names.length === 0) return [];
+  const first = nameWorkloads(findFirstStarts(pods, facts));
+  const likelyCause =
+    first.length > 0 && first.length < names.length
+      ? `The agent has most likely waited for ${first.join(' or ')}, whose pod started first. `
+      : '';
   return [
     {
       check: 'gate',
       severity: 'warning',
-      subject: `${names.length === 1 ? 'DaemonSet' : 'DaemonSets'} ${names.toSorted().join(', ')}`,
+      subject: `${names.length === 1 ? 'DaemonSet' : 'DaemonSets'} ${names.join(', ')}`,
       message:
         "After a reboot, the agent's pod did not start for two minutes, so the gate let the pods of DaemonSets start unchecked. " +
+        likelyCause +
         "If the agent depends on a DaemonSet that is named here, such as a network plugin, add its namespace to the chart's value admission.exemptNamespaces. " +
         'Its pods then no longer wait for the agent, and cluster policies leave that namespace out. To see the starts of the last hour:',
       repair: kubectl`get events -A --field-selector reason=${STARTED_UNCHECKED_EVENT}`,
     },
   ];
+}
+
+function nameWorkloads(pods: readonly PodAndState[]): string[] {
+  return [...new Set(pods.map(({ namespace, workloadName }) => `${namespace}/${workloadName}`))].toSorted();
+}
+
+/**
+ * Returns the pods that started first on their nodes. Whatever the agent's pod has waited for, such as a network plugin,
+ * the other pods normally need it too, and so start later.
+ */
+function findFirstStarts(pods: readonly PodAndState[], facts: ClusterFacts): PodAndState[] {
+  const objects = new Map(itemsOf(facts.boundPods).map((pod) => [objectKey(pod), pod]));
+  const startOf = ({ namespace, podName }: PodAndState): number => {
+    const object = objects.get(`${namespace}/${podName}`);
+    const starts = (object === undefined ? [] : statusesOf(object)).map(({ state }) =>
+      Date.parse(String((state?.running ?? state?.terminated)?.startedAt)),
+    );
+    return Math.min(...starts.filter((ms) => !Number.isNaN(ms)));
+  };
+  return [...Map.groupBy(pods, ({ nodeName }) => nodeName).values()].flatMap((ofNode) => {
+    const firstMs = Math.min(...ofNode.map(startOf));
+    return ofNode.filter((pod) => startOf(pod) === firstMs);
+  });
 }
 
 /**
