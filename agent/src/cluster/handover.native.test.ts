@@ -263,6 +263,17 @@ it('exits without becoming ready if the port of its metrics is taken', { timeout
   expect(agent.log()).not.toContain('agent is ready');
 });
 
+it('logs that it is ready only when its readiness probe succeeds', { timeout: TEST_MS }, async () => {
+  Object.assign(policies, { hasColumns: true, gets: 'refused' });
+  const agent = await startAgent('first');
+  await expect.poll(() => agent.log(), POLL).toMatch(/agent (is ready|has started)/);
+  expect(await agent.probe('/readyz')).toMatch(/^503 /);
+  expect(agent.log()).not.toContain('agent is ready');
+  policies.gets = 'answered';
+  await expect.poll(() => agent.log(), POLL).toContain('agent is ready');
+  expect(await agent.probe('/readyz')).toBe('200 ok\n');
+});
+
 describe('when an upgrade fails', { timeout: TEST_MS }, () => {
   const BARRED = 'runtime_enforcer_barred_agent_info{barred_pod="enforcer/new"} 1';
   const hang = (pod: string) => writeFile(join(directory, `hang-${pod}`), '');
@@ -437,7 +448,7 @@ describe('when an upgrade fails', { timeout: TEST_MS }, () => {
   it('the previous agent is not ready if it was not ready at the handover', async () => {
     Object.assign(policies, { hasColumns: true, gets: 'refused' });
     const old = await startAgent('old');
-    await expect.poll(() => old.log(), POLL).toContain('agent is ready');
+    await expect.poll(() => old.log(), POLL).toContain('agent has started, but is not ready yet');
     await startAgent('new');
     await hasRole(old, 'standby');
     expect(await old.probe('/readyz')).toMatch(/^503 hand(ing|ed) this node over/);

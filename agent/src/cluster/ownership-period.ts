@@ -1,6 +1,7 @@
 // What an agent does while it owns the node. Normally it enforces the policies. After `agent release`, it only waits
 // for `agent resume`.
 
+import { setTimeout as delay } from 'node:timers/promises';
 import { randomUUID } from 'node:crypto';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
@@ -19,7 +20,7 @@ import { parseNodeViolation, type NodeViolation } from '../violations/node-viola
 import { ViolationExporter } from '../violations/violation-export.ts';
 import { toViolationLine } from '../violations/violation-file.ts';
 import { type ClusterAgent, createClusterAgent } from './cluster-agent.ts';
-import type { HealthSubjects } from './node-health.ts';
+import type { HealthSubjects, NodeHealth } from './node-health.ts';
 import type { OwnerPeriod } from './ownership-term.ts';
 import type { Reporting } from './reporting.ts';
 import type { Succession } from './succession.ts';
@@ -39,6 +40,8 @@ const FILE_STOP_MS = 500;
  */
 const KERNEL_STOP_MS = 15_000;
 const METRICS_STOP_MS = 100;
+/** How often an agent that has started, but is not ready, looks whether it can log that it is ready. */
+const READINESS_POLL_MS = 250;
 /** The time for stopping all components together. It must stay below the pod's `terminationGracePeriodSeconds`. */
 export const OWNER_STOP_MS = 50_000;
 
@@ -51,6 +54,7 @@ export interface OwnerDependencies {
   readonly node: SupportedNode;
   readonly succession: Succession;
   readonly health: HealthSubjects;
+  readonly unreadiness: NodeHealth['unreadiness'];
   readonly journalDirectory: string;
   readonly firstAgentAtMs?: number | undefined;
   /** Undefined if the agent works without a gate. */
@@ -121,11 +125,25 @@ export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Prom
   health.isReportingPending = false;
   await started;
   observers?.setServing(true);
-  context.onReady();
+  context.onStarted();
+  void logReadiness(parts, signal);
   const mark = await waitForReleaseFile('set', options.stateDirectory, signal);
   // `mark` is set if someone has turned enforcement off with `agent release`. Tell the readiness probe now, so that it
   // already reports this while the agent's components are stopping.
   if (mark !== undefined) health.released = describeRelease(mark);
+}
+
+/**
+ * Logs when the agent is ready. An agent can finish its start without being ready, for example while it lacks a policy,
+ * and may then have to give the node back. Never rejects.
+ */
+async function logReadiness({ context, unreadiness }: OwnerDependencies, signal: AbortSignal): Promise<void> {
+  const problem = signal.aborted ? undefined : unreadiness();
+  if (problem !== undefined)
+    context.log.info({ reason: problem.reason }, 'agent has started, but is not ready yet');
+  while (!signal.aborted && unreadiness() !== undefined)
+    await delay(READINESS_POLL_MS, undefined, { ref: false });
+  if (!signal.aborted) context.log.info({}, 'agent is ready');
 }
 
 /** Creates the exporter of violations. A violation that occurs before the reporting has started waits for it. */

@@ -92,6 +92,7 @@ export async function runCluster(
     node,
     succession,
     health: health.subjects,
+    unreadiness: () => health.unreadiness(),
     journalDirectory,
     firstAgentAtMs,
     gateFiles,
@@ -101,7 +102,7 @@ export async function runCluster(
     node,
     succession,
     self: identity(cluster),
-    unreadiness: () => health.unreadiness(),
+    unreadiness: parts.unreadiness,
     beforeHandover: () => health.keepReadiness(options.stateDirectory),
     async serve(term) {
       const mark = await readReleaseFile(options.stateDirectory);

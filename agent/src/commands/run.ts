@@ -93,10 +93,7 @@ export async function runAgent(
     out,
     stops,
     termination,
-    onReady() {
-      setFlagsFromString(READY_V8_FLAGS);
-      log.info({}, 'agent is ready');
-    },
+    onStarted: () => setFlagsFromString(READY_V8_FLAGS),
     onPoliciesLoaded: () => setFlagsFromString(LOADED_V8_FLAGS),
   };
   const start = async (): Promise<void> => {
@@ -108,7 +105,8 @@ export async function runAgent(
       setFlagsFromString(START_V8_FLAGS);
       await startStandalone(context, findFit);
       context.onPoliciesLoaded();
-      context.onReady();
+      context.onStarted();
+      log.info({}, 'agent is ready');
       notifySystemd(log);
     } else {
       const { runCluster } = await import('../cluster/run-cluster.ts');

@@ -8,6 +8,9 @@ import { REFUSED_POLICY_ID, slotsOf, type Slot } from './slot-entry.ts';
 const NO_FIRST_PROCESS =
   'the runtime did not report its first process, so the start of the container cannot be distinguished from a later exec; ' +
   'restart the container, or remove allowedInScripts, unlistedCommands and shells from its rules';
+const NOT_EXAMINED =
+  'its first process has ended or has left its mount namespace, so its root file system could not be examined; ' +
+  'if the container is still running, restart it';
 const NO_OVERLAY =
   'its root file system is not an overlay, so its files cannot be compared with the image; ' +
   'use the snapshotter overlayfs in containerd or the storage driver overlay in CRI-O, ' +
@@ -211,7 +214,9 @@ function isSameRule(inForce: RuleReference | undefined, wanted: RuleReference): 
  */
 export function findObstacle(rule: RuleReference | undefined, slot: Slot | undefined): string | undefined {
   if (rule?.hasConditions === true && slot?.initPid === 0) return NO_FIRST_PROCESS;
-  return rule?.checksImage === true && slot?.rootDevice === 0 ? NO_OVERLAY : undefined;
+  if (rule?.checksImage !== true || slot?.rootDevice !== 0) return undefined;
+  // The serial number is read after the device, and is 0 if the process was gone by then.
+  return slot.namespaceSerial === 0 ? NOT_EXAMINED : NO_OVERLAY;
 }
 
 /**

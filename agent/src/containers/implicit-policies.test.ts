@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { policyAt } from '../base/bound-container.ts';
 import {
   createExampleAgent,
+  ENDED_PROCESSES,
   defaultPolicy,
   examplePolicies,
   startContainer,
@@ -291,9 +292,18 @@ describe('an exception for an image', () => {
 
 describe('a container whose root is no overlay', () => {
   const DRIFT = { executables: { drift: 'Deny' } };
+  const probe = { ...ENDED_PROCESSES, namespaceSerial: () => 1 };
+
+  it('is not confused with a container that has just ended', async () => {
+    const agent = await createExampleAgent({ probe: ENDED_PROCESSES });
+    await agent.apply(policyWith(DRIFT, { mode: 'monitor' }));
+    const { problem } = (await agent.bind(startContainer('app', WEB))).container;
+    expect(problem).toContain('its first process has ended');
+    expect(problem).not.toContain('snapshotter');
+  });
 
   it('is not enforceable while its rules compare files with the image, and keeps its allow-list', async () => {
-    const agent = await createExampleAgent();
+    const agent = await createExampleAgent({ probe });
     const example = startContainer('app', WEB);
     await agent.apply(policyWith(DRIFT, { mode: 'monitor' }));
     expect((await agent.bind(example)).container.problem).toContain('not an overlay');
@@ -305,7 +315,7 @@ describe('a container whose root is no overlay', () => {
   });
 
   it('is refused in protect mode, also if the runtime starts it anyway', async () => {
-    const agent = await createExampleAgent();
+    const agent = await createExampleAgent({ probe });
     const example = startContainer('app', WEB);
     await agent.apply(policyWith(DRIFT));
     await expect(agent.bind(example)).rejects.toThrow('not an overlay');

@@ -20,10 +20,8 @@ export interface RunContext {
   /** The agent's standard output. */
   readonly out: BoundedOutput;
   readonly stops: StopStack;
-  /**
-   * Called when the agent becomes ready. That can happen again after the agent has waited for another agent to exit.
-   */
-  readonly onReady: () => void;
+  /** Called when all components have started. That happens again if the agent takes its node back. */
+  readonly onStarted: () => void;
   /** Called when the policies that existed at the start are loaded. */
   readonly onPoliciesLoaded: () => void;
   /** Aborts when the agent receives SIGTERM or SIGINT. */

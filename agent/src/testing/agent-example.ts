@@ -74,6 +74,13 @@ export function startContainer(name: string, labels: Record<string, string> = {}
   return example;
 }
 
+/** What the agent reads about a process that has ended. */
+export const ENDED_PROCESSES = {
+  namespaceSerial: (): number => 0,
+  rootDevice: () => 0,
+  mountFacts: () => ({}),
+};
+
 /** For tests: binder and policies on maps in memory. Its slots have no probe, so no root file system counts as an overlay. */
 export async function createExampleAgent({
   learning = true,
@@ -82,6 +89,7 @@ export async function createExampleAgent({
   cgroupId = exampleCgroupId,
   readers = NO_READERS,
   boundBefore = new Map<bigint, 'bound'>(),
+  probe = ENDED_PROCESSES,
 } = {}) {
   const kernel = { ...readers, cgroupId };
   const tree = { root: exampleCgroupRoot(), version: 2, hiddenLevelsMax: 0 } as const;
@@ -90,7 +98,12 @@ export async function createExampleAgent({
   const { log, counters } = fakeReporting();
   const common = { native: kernel, maps, log, countFailure };
   const table = await createPolicyTable(common);
-  const slots = new ContainerSlots({ ...common, hostMountNamespace, grace: createGracePeriod(kernel) });
+  const slots = new ContainerSlots({
+    ...common,
+    probe,
+    hostMountNamespace,
+    grace: createGracePeriod(kernel),
+  });
   const own = { podUid: 'own', namespace: undefined };
   const binder = new KernelBinder({
     ...common,

@@ -7,7 +7,8 @@ import { NODE_ENVIRONMENT } from '../../../tools/release/images/node-runtime.ts'
 const READY_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 10_000;
 const TAIL_LINES = 20;
-const READY_MESSAGE = 'agent is ready';
+/** After the second message, the caller asks the readiness probe, which is more exact than the agent's later log line. */
+const START_MESSAGES = ['agent is ready', 'agent has started, but is not ready yet'];
 
 /** A line of the agent's log. */
 export interface LogLine {
@@ -86,7 +87,7 @@ export function startHostProcess(options: {
     pid: child.pid ?? 0,
     line,
     async ready() {
-      await line(READY_MESSAGE);
+      await Promise.race(START_MESSAGES.map(line));
     },
     residentBytes: () => residentBytes(child.pid ?? 0),
     async stop() {

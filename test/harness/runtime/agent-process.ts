@@ -10,7 +10,8 @@ export const AGENT_PROGRAM = '/run/payload/agent/agent.mjs';
 
 /** Node's flags, as in the agent's image. */
 const NODE_FLAGS = AGENT.nodeFlags ?? [];
-const READY = 'agent is ready';
+/** An agent logs the second message if it has started while it still lacks a policy, for example. */
+const STARTED: readonly unknown[] = ['agent is ready', 'agent has started, but is not ready yet'];
 const START_BUDGET_MS = 600_000;
 const TAIL_LINES = 12;
 
@@ -85,7 +86,7 @@ export function spawnAgent(
   };
 }
 
-/** Starts the agent and waits until it is ready. On failure it is killed, so that the next agent can own the node. */
+/** Starts the agent and waits until it has started. On failure it is killed, so that the next agent can own the node. */
 export async function startAgent(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
@@ -95,7 +96,12 @@ export async function startAgent(
     throw new Error(`the agent ended before it was ready:\n${tail(agent.log, agent.messages)}`);
   });
   try {
-    await Promise.race([agent.waitFor({ msg: READY }, START_BUDGET_MS), ended]);
+    const started = eventually(
+      () => `the agent starts; its last lines:\n${tail(agent.log, agent.messages)}`,
+      () => agent.log.find(({ msg }) => STARTED.includes(msg)),
+      START_BUDGET_MS,
+    );
+    await Promise.race([started, ended]);
     return agent;
   } catch (cause) {
     await agent.signal('SIGKILL');
