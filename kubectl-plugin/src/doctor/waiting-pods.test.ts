@@ -162,7 +162,7 @@ describe("after a reboot, an agent's pod without a network", () => {
       gateRefusal: { opensAtMs: Date.parse(`2026-06-01T${opensAt}Z`) },
     };
     const all = await findings({
-      agents: known([{ ...agent, spec: { ...agent.spec, containers } }]),
+      agents: known([{ ...agent, spec: { nodeName: 'n1', containers } }]),
       agentMetrics: new Map(),
       pods: known([waiting as unknown as PodAndState]),
     });
