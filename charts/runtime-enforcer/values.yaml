@@ -151,9 +151,9 @@ agent:
     # default, the gate requests 1m and 4Mi, with limits of 500m and 32Mi. If the agent's requests equal its
     # limits, both are 100m and 32Mi.
     resources: {}
-  # The error that a process gets when its exec is denied. With auto, a program whose file is named node or
-  # nodejs gets EACCES, because EPERM can end a Node.js server, and every other program gets EPERM. One of
-  # `auto`, `EPERM`, `EACCES`.
+  # The error that a process gets when its exec is denied. With auto, a program whose file is named like node,
+  # nodejs, node22 or node-22 gets EACCES, because EPERM can end a Node.js server, and every other program
+  # gets EPERM. One of `auto`, `EPERM`, `EACCES`.
   denialError: auto
   # The directory on each node in which the agent keeps its log of violations, from which the controller
   # collects them.

@@ -1,4 +1,4 @@
-// Follows the guide's section on a canary, in the cluster that the README leaves behind. The canary is a copy of the
+// Follows the guide's section on a canary, under a cluster policy that denies shells. The canary is a copy of the
 // Deployment under another name, so it inherits nothing that depends on the name `web`.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ function readCommands(page: string, heading: string): string[] {
   return documentBlocks(section).flatMap(typedCommands);
 }
 
-const [GREETING_EXCEPTION = ''] = readCommands('README.md', 'Deny an injection');
+const GREETING_EXCEPTION = `${PLUGIN}policy set only-images app 'allowedShellCommands+=echo Hello {}{}?' --workload deploy/web -n shop --wait`;
 const STEPS = readCommands('docs/guides/update-an-image.md', 'A canary');
 const COPY_STEP = STEPS.findIndex((command) => command.includes(' patch deployment web '));
 

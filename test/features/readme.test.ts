@@ -5,6 +5,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { policyOf } from '@runtime-enforcer/kubectl-plugin/cluster/objects';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { REPOSITORY } from '../../tools/host/repository.ts';
@@ -12,16 +14,13 @@ import { documentBlocks } from '../harness/checks/document-blocks.ts';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
 import { withoutLikelyUser } from '../harness/whole-cluster/example-lines.ts';
 import { missingLine, parseSections, type PlayedCommand } from '../harness/whole-cluster/played-document.ts';
+import { MINER, shell } from './rounds/scene.ts';
 
 type Cluster = Awaited<ReturnType<typeof startCluster>>;
 
 const PLUGIN = 'kubectl runtime-enforcer ';
 const README = readFileSync(join(REPOSITORY, 'README.md'), 'utf8');
 const QUICK_START = readFileSync(join(REPOSITORY, 'docs/start/quick-start.md'), 'utf8');
-const PAGES = [
-  { name: 'the README', page: README },
-  { name: 'the quick start', page: QUICK_START },
-];
 
 /** Returns the commands below the headings of the second level. */
 function commandsOf(page: string): PlayedCommand[] {
@@ -47,31 +46,30 @@ async function play(cluster: Cluster, { command, expected }: PlayedCommand): Pro
   return code;
 }
 
-/** Expects that the page's two YAML blocks show the stored policy and the label of the workload's pod. */
-async function expectShownObjects(cluster: Cluster, page: string): Promise<void> {
-  const [policy, label] = blocksOf(page, 'yaml').map((text) => parse(text) as { spec: unknown });
-  const exported = parse(await cluster.run('export deploy-web -n shop')) as { spec: unknown };
-  expect(exported).toMatchObject(policy ?? expect.fail('the page shows no policy'));
-  expect(exported.spec).toEqual(policy?.spec);
-  expect(label).toEqual({ spec: { template: { metadata: { labels: { [POLICY_LABEL]: 'deploy-web' } } } } });
+/** Expects that the page's first YAML block shows the stored policy, which may have defaults beside. */
+async function expectShownPolicy(cluster: Cluster, page: string): Promise<void> {
+  const shown = parse(blocksOf(page, 'yaml')[0] ?? '') as KubeObject;
+  const exported = parse(await cluster.run('export deploy-web -n shop')) as KubeObject;
+  expect(exported).toMatchObject(shown);
+  expect(policyOf(exported).spec).toEqual(policyOf(shown).spec);
 }
 
-/** Starts the workload as docs/examples/web.yaml does. */
-async function deployWebServer(cluster: Cluster): Promise<void> {
-  const web = await cluster.deploy('web', {
-    containers: [{ name: 'app', image: 'python:3.13-slim', command: ['/usr/bin/dash'] }],
-  });
-  web.exec('/usr/bin/mkdir');
-  web.exec('/usr/local/bin/python3.13');
+/** Expects that the page's second YAML block shows the label of the workload's pod. */
+function expectShownLabel(page: string): void {
+  const labels = { [POLICY_LABEL]: 'deploy-web' };
+  expect(parse(blocksOf(page, 'yaml')[1] ?? '')).toEqual({ spec: { template: { metadata: { labels } } } });
 }
 
 async function playReadme(cluster: Cluster): Promise<void> {
-  await deployWebServer(cluster);
+  const web = await cluster.deploy('web', { containers: [{ name: 'app', image: 'python:3.13-slim' }] });
   const codes: number[] = [];
   for (const each of commandsOf(README))
     if (each.command.startsWith(PLUGIN)) codes.push(await play(cluster, each));
-  expect(codes).toEqual([3, 0, 0, 0, 0]);
-  await expectShownObjects(cluster, README);
+  expect(codes).toEqual([0, 0, 0, 0]);
+  await expectShownPolicy(cluster, README);
+  await cluster.untilQuiet();
+  const starts = [shell('echo Hello world'), shell('echo Hello world;id'), MINER];
+  expect(starts.map((start) => web.exec(...start))).toEqual(['allowed', 'denied', 'denied']);
 }
 
 it("shows on the README's first screen only commands and lines that a section plays", () => {
@@ -100,7 +98,7 @@ it("prints the README's lines, and writes its policy", async () => {
 it("prints the README's lines also on the cluster that the demo on kind has protected", async () => {
   const cluster = await startCluster({ learning: true });
   const tools = await cluster.deploy('tools');
-  await cluster.run('protect cluster --restrict --mode protect --yes');
+  await cluster.run('protect cluster --mode protect --yes');
   tools.exec('/tmp/miner', { fileState: 'Created' });
   await playReadme(cluster);
 });
@@ -121,7 +119,10 @@ it("prints the quick start's lines, writes its policy, and raises and ends its a
     if (!command.startsWith(PLUGIN)) continue;
 
     codes.push(await play(cluster, each));
-    if (command.startsWith(`${PLUGIN}bind `)) await expectShownObjects(cluster, QUICK_START);
+    if (command.startsWith(`${PLUGIN}bind `)) {
+      await expectShownPolicy(cluster, QUICK_START);
+      expectShownLabel(QUICK_START);
+    }
     if (command.startsWith(`${PLUGIN}explain `))
       expect(await cluster.alerts()).toMatchObject([
         { workload: 'web', executable: '/usr/bin/cat', outcome: 'denied' },
@@ -135,8 +136,8 @@ it("prints the quick start's lines, writes its policy, and raises and ends its a
   expect(codes).toEqual([3, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0]);
 });
 
-it.each(PAGES)('$name continues with the next steps that the review and the promotion print', ({ page }) => {
-  const session = commandsOf(page).filter(({ command }) => command.startsWith(PLUGIN));
+it('continues the quick start with the next steps that the review and the promotion print', () => {
+  const session = commandsOf(QUICK_START).filter(({ command }) => command.startsWith(PLUGIN));
   for (const index of [0, 1]) {
     const step = session[index]?.expected.at(-1)?.replace(/.*: (?=kubectl )/, '');
     expect(session[index + 1]?.command).toContain(step);

@@ -1,5 +1,5 @@
-// The layout of "Let a team keep its shell commands": the cluster policy allows only the files of the images, and the
-// team's policy, which its own repository holds, denies shells. The commands come from that section of the guide.
+// The cluster policy allows only the files of the images, and the policy of a team's namespace, which its own repository
+// holds, denies shells. The commands come from "Release new shell commands" in the guide.
 import { readFile } from 'node:fs/promises';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -8,8 +8,8 @@ import { parse } from 'yaml';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
 import { MINER, pass, shell } from './rounds/scene.ts';
 
-const GUIDE = await readFile(new URL('../../docs/guides/policies-in-git.md', import.meta.url), 'utf8');
-const SECTION = /^## Let a team keep its shell commands$(.*?)^## /ms.exec(GUIDE)?.[1] ?? '';
+const GUIDE = await readFile(new URL('../../docs/guides/restrict-a-cluster.md', import.meta.url), 'utf8');
+const SECTION = /^## Release new shell commands$(.*)/ms.exec(GUIDE)?.[1] ?? '';
 const [USUAL, NEW] = [shell('date'), shell('du -s /data')];
 
 function fromGuide(start: string): string {

@@ -110,7 +110,7 @@ export class KindDemo {
   async denyDroppedProgram(): Promise<void> {
     await this.#run('kubectl apply -f tools/kind-demo/workload.yaml');
     await this.#run(`kubectl -n demo rollout status deployment/tools ${TIMEOUT}`);
-    await this.#run('kubectl runtime-enforcer protect cluster --restrict --mode protect --yes');
+    await this.#run('kubectl runtime-enforcer protect cluster --mode protect --yes');
     const line = `kubectl -n demo exec deployment/tools -- sh -c '${DROP_AND_START}'`;
     const { stderr } = await this.#shell.run(line, 'shown');
     if (!stderr.includes('/tmp/miner: Operation not permitted'))

@@ -36,7 +36,7 @@ await runScript('demo:kind', USAGE, async () => {
   shell.print(`
 The kernel denied /tmp/miner, because the image does not have that file.
 
-To continue, run these commands, and then follow README.md from the section "Learn":
+To continue, run these commands, and then follow README.md from the section "Deny an injection":
   ${shell.setUp}
   kubectl runtime-enforcer violations -n demo
 ${removal}`);

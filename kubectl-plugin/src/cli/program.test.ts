@@ -105,10 +105,10 @@ describe('runProgram', () => {
     await visit(ROOT, '');
   });
 
-  it('shows two tiers after both ways to begin', async () => {
+  it('shows two tiers after the ways to begin', async () => {
     const { output } = await runLine('--help');
     expect(output).toMatch(
-      /promote deploy-web.*bind deploy\/web deploy-web\n.*protect cluster --restrict\n.*\nEveryday commands:\n +protect .*\n +promote .*\n +bind .*\nFurther commands:\n/s,
+      /protect cluster\n.*protect deploy\/web --deny-shells --record\n.*promote deploy-web.*bind deploy\/web deploy-web\n.*\nEveryday commands:\n +protect .*\n +promote .*\n +bind .*\nFurther commands:\n/s,
     );
     expect((await runLine('')).output).toBe(output);
     expect((await runLine('policy --help')).output).toMatch(/^ +deny /m);

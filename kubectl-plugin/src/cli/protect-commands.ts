@@ -75,7 +75,8 @@ const ROLLOUT: readonly OptionSpec[] = [
   DRY_RUN,
 ];
 
-const FIRST_STEP = "Report programs that are not from their image, and applications' shells";
+const FIRST_STEP = 'Report the programs that are not from their image';
+const RESTRICTED_STEP = "For workloads that rarely change, also report every application's shell commands";
 const SHELL_STEP = "Report a Deployment's shell commands, with a policy of its own";
 const GRADUAL_STEP =
   'Start denying only in the workloads that are ready and were monitored for seven days. The others stay in monitor mode';
@@ -92,9 +93,9 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
       'The policy of a cluster or a namespace allows the unchanged files of each container\'s image, the files on read-only volumes, and the files that init containers left on an emptyDir. It applies to every pod in addition to the pod\'s own policy, and no pod restarts. With --restrict, applications may not start a shell, but kubectl exec keeps its shell.\n\nWith --deny-shells, the policy of a workload allows the same files, and forbids the application\'s unlisted shell commands. Otherwise it allows only the programs that the agents have learned from that workload. The pods get a label that names the policy, so they are replaced. With --restrict, the programs that only the entrypoint, probes and hooks need are reserved for them, and kubectl exec loses its shell. "protect deploy/web" is short for "protect workloads deploy/web".',
     implied: 'workloads',
     examples: [
-      ['protect cluster --restrict --record', FIRST_STEP],
+      ['protect cluster', FIRST_STEP],
       ['protect cluster --mode protect --ready-after 7d', GRADUAL_STEP],
-      ['protect namespace shop', 'In one namespace, report only the programs that are not from their image'],
+      ['protect namespace shop', 'Begin with one namespace instead of the cluster'],
       ['protect deploy/web -n shop --deny-shells --record', SHELL_STEP],
       ['protect deploy/web -n shop', 'Give a Deployment its learned allow-list, in monitor mode'],
     ],
@@ -131,10 +132,10 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         ],
         mainOptions: ['--mode', '--ready-after', '--restrict', '--record', '--dry-run'],
         examples: [
-          ['protect cluster --restrict --record', FIRST_STEP],
+          ['protect cluster', FIRST_STEP],
           ['protect cluster --mode protect --ready-after 7d', GRADUAL_STEP],
           ['protect cluster --mode protect', 'Start denying in all workloads at once'],
-          ['protect cluster', 'Report only the programs that are not from their image'],
+          ['protect cluster --restrict --record', RESTRICTED_STEP],
           [
             'protect cluster -l stage=production --dry-run',
             'Preview the policy for the namespaces with a label',
@@ -152,12 +153,9 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         options: [MODE, READY_AFTER, ...RESTRICT, ...ENFORCE, CONVERT, ...WRITE],
         mainOptions: ['--mode', '--ready-after', '--restrict', '--record', '--dry-run'],
         examples: [
-          ['protect namespace shop --restrict --record', FIRST_STEP],
+          ['protect namespace shop billing', FIRST_STEP],
           ['protect namespace shop --mode protect --ready-after 7d', GRADUAL_STEP],
-          [
-            'protect namespace shop billing',
-            'In two namespaces, report only the programs that are not from their image',
-          ],
+          ['protect namespace shop --restrict --record', RESTRICTED_STEP],
         ],
         load: async () => (await import('../commands/protect.ts')).protectNamespaces,
       },

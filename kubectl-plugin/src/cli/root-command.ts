@@ -22,15 +22,18 @@ const WAIT: readonly OptionSpec[] = [
   { flags: '--timeout <time>', help: 'how long to wait (default 5m)' },
 ];
 
-const WAYS_TO_BEGIN = `There are two ways to begin. Both create a policy in monitor mode, which reports the programs that it does not allow, and denies nothing.
+const WAYS_TO_BEGIN = `Each new policy starts in monitor mode, which reports the programs that it does not allow, and denies nothing.
 
-To begin with one workload, review the programs that the agents have learned from it, turn them into a policy, and bind the workload to that policy. Binding replaces the pods:
+Begin with the whole cluster. Report every program that is not from its container's image. No pod restarts:
+  kubectl runtime-enforcer protect cluster
+
+That policy does not stop an injected shell command. So give each workload that handles untrusted input a policy that reports its shells. Its pods are replaced, and the recorded arguments can contain secrets:
+  kubectl runtime-enforcer protect deploy/web --deny-shells --record
+
+To allow a workload only the programs that the agents have learned from it, review them, turn them into a policy, and bind the workload to that policy instead:
   kubectl runtime-enforcer proposal review deploy-web
   kubectl runtime-enforcer promote deploy-web --deny-drift
-  kubectl runtime-enforcer bind deploy/web deploy-web
-
-To begin with the whole cluster, report every program that is not from its container's image, and every shell that an application starts. No pod restarts:
-  kubectl runtime-enforcer protect cluster --restrict`;
+  kubectl runtime-enforcer bind deploy/web deploy-web`;
 
 export const ROOT: CommandSpec = {
   name: 'kubectl runtime-enforcer',

@@ -211,12 +211,16 @@ it('protects the cluster, and names the gVisor pod that will be refused', async 
   await run(exemption);
 });
 
-it("allows the web server's shell command, promotes what was learned, and labels the pods", async () => {
-  // The simulated agent learns nothing, so the test writes the proposal before the section's last command reviews it.
-  const learning = takeCommands('Learn');
-  await play([...learning.slice(0, -1), ...takeCommands('Deny an injection')]);
+it('gives the web server a policy that denies shells, and labels its pods', async () => {
+  await play(takeCommands('Deny an injection'));
+});
+
+it('promotes what was learned, and labels the pods', async () => {
+  await run('kubectl -n shop create deployment cart --image app');
+  await run('kubectl -n shop rollout status deployment/cart');
+  // The simulated agent learns nothing, so the test writes the proposal.
   const shop = await createClusterContents(plane.admin.client, 'shop');
-  const ownerReferences = [{ apiVersion: '', kind: 'Deployment', name: 'web', uid: '' }];
+  const ownerReferences = [{ apiVersion: '', kind: 'Deployment', name: 'cart', uid: '' }];
   const learned = { app: ['/usr/bin/dash', '/usr/bin/mkdir', '/usr/local/bin/python3.13'] };
   const now = new Date().toISOString();
   const seen = {
@@ -225,28 +229,31 @@ it("allows the web server's shell command, promotes what was learned, and labels
     firstSeen: now,
     lastSeen: now,
     origins: ['entrypoint'],
-    pods: ['web-1'],
+    pods: ['cart-1'],
     nodes: [NODE],
   };
   const observations = learned.app.map((executablePath) => ({ ...seen, executablePath }));
-  await shop.proposal('deploy-web', learned, { metadata: { ownerReferences }, status: { observations } });
-  await play([...learning.slice(-1), ...takeCommands('Promote'), ...takeCommands('Label the pods')]);
+  await shop.proposal('deploy-cart', learned, { metadata: { ownerReferences }, status: { observations } });
+  await run(`${PLUGIN} promote deploy-cart --deny-drift -n shop --mode protect`);
+  expect(await run(`${PLUGIN} bind deployment/cart deploy-cart -n shop --yes --wait`)).toContain(
+    'Bound Deployment "cart"',
+  );
 });
 
 it('gets the alert from a Prometheus that loads only what the stack selects', async () => {
   const pods = `kubectl -n shop get pods -l app=web,${POLICY_LABEL} -o 'jsonpath={.items[0].metadata.name}'`;
   const now = new Date().toISOString();
-  components.agent.violations.put('cat', {
+  components.agent.violations.put('shell', {
     namespace: 'shop',
     policyName: 'deploy-web',
     podName: await run(pods),
     workloadKind: 'Deployment',
     workloadName: 'web',
     containerName: 'app',
-    executablePath: '/usr/bin/cat',
+    executablePath: '/usr/bin/dash',
     nodeName: NODE,
     action: 'protect',
-    reason: 'Unlisted',
+    reason: 'Caller',
     origin: 'exec',
     occurrences: 1,
     firstObservedTimestamp: now,

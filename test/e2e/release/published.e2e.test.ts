@@ -154,8 +154,6 @@ async function playSection(title: string): Promise<void> {
   for (const each of commandsOf(title)) await runUntilAsDocumented(each, () => attempt(each.command));
 }
 
-it.each(['Learn', 'Promote', 'Label the pods', 'Get the alert'])('plays the section "%s"', playSection);
-
 it('protects the cluster as the README does, which ends with a denied exec', async () => {
   const commands = commandsOf('Protect the whole cluster');
   expect(commands.at(-1)?.expected.join()).toMatch(/Operation not permitted/);
@@ -166,7 +164,7 @@ it('protects the cluster as the README does, which ends with a denied exec', asy
   }
 });
 
-it('plays the section "Deny an injection"', () => playSection('Deny an injection'));
+it.each(['Deny an injection', 'Get the alert'])('plays the section "%s"', playSection);
 
 let installation: string;
 const output = (): string => join(home, 'release');

@@ -13,7 +13,8 @@ import { blocksOf, PageReader } from './page-reader.ts';
 
 const SECTIONS = [
   ...(await pageSections('operate/install.md')),
-  ...(await pageSections('guides/production.md')),
+  ...(await pageSections('guides/restrict-a-cluster.md')),
+  ...(await pageSections('guides/production.md')).filter(({ title }) => title === 'Evidence for an audit'),
 ];
 const PLUGIN = 'kubectl runtime-enforcer';
 const SEEN = { timeout: STARTS_MS, interval: 3_000 };

@@ -1,6 +1,7 @@
-// Follows "Installation" and "Run in production" on a cluster that has a workload, and nothing of the product.
+// Follows "Installation" and "Run in production" on a cluster that has a workload, and nothing of the product. It then
+// starts over, and follows "Deny shells in a whole cluster".
 
-import { mkdir, rename } from 'node:fs/promises';
+import { mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UNTIL_READY_REASON } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
@@ -13,7 +14,8 @@ import type { PlayedSection } from '../../harness/whole-cluster/played-document.
 import { blocksOf, PageReader } from './page-reader.ts';
 
 const INSTALLATION = await pageSections('operate/install.md');
-const SECTIONS = await pageSections('guides/production.md');
+const PRODUCTION = await pageSections('guides/production.md');
+const RESTRICTION = await pageSections('guides/restrict-a-cluster.md');
 const PLUGIN = 'kubectl runtime-enforcer';
 const REQUEST = 'kubectl get --raw /api/v1/namespaces/shop/services/web:8080/proxy/Rome';
 const PROTECT_READY = `${PLUGIN} protect cluster --mode protect --ready-after 0`;
@@ -32,7 +34,7 @@ async function untilPrinted(command: string, text: string): Promise<void> {
 /** A reader has days between the steps. The test waits until the reports have arrived instead. */
 async function prepareFor(command: string): Promise<void> {
   if (command.includes('--from-violations'))
-    await untilPrinted(`${PLUGIN} policy allow only-images --from-violations -A --dry-run`, 'seen 4 times');
+    await untilPrinted(command.replace('--wait --yes', '--dry-run'), 'seen 4 times');
   if (command === PREVIEW) await untilPrinted(PREVIEW, '1 is ready');
 }
 
@@ -42,10 +44,15 @@ async function play({ title, parts }: PlayedSection): Promise<void> {
     if (typeof part === 'string') continue;
     const command = part.command
       .replace('--ready-after 7d', '--ready-after 0')
-      .replace('--from-violations -A --wait', '$& --yes');
+      .replace(/--from-violations .*--wait/, '$& --yes');
     await prepareFor(command);
     await reader.play({ title, parts: [{ ...part, command }] });
   }
+}
+
+async function deployWebServer(): Promise<void> {
+  await reader.type('kubectl apply -f docs/examples/web.yaml');
+  await reader.type('kubectl -n shop rollout status deployment/web');
 }
 
 beforeAll(async () => {
@@ -57,11 +64,26 @@ beforeAll(async () => {
   await rename(await writeTestValues(cluster, { certificates: {} }), join(dist, 'values.yaml'));
   const [values = ''] = await blocksOf('operate/install.md', 'yaml');
   await reader.write('production.yaml', values);
-  await reader.type('kubectl apply -f docs/examples/web.yaml');
-  await reader.type('kubectl -n shop rollout status deployment/web');
+  await deployWebServer();
 });
 
 it.each(INSTALLATION)('$title', (section) => reader.play(section));
+
+it.each(PRODUCTION)('Run in production: $title', (section) => play(section));
+
+it("ends with two exported policies, of which only the workload's denies shells and records", async () => {
+  await reader.type(`${PLUGIN} policy diff -A -f policies/`, ['No differences found.']);
+  expect(await reader.type(`${PLUGIN} export cwp/only-images`)).not.toMatch(/shells|Record|mode: monitor/);
+  expect(await reader.type(`${PLUGIN} export deploy-web -n shop`)).toMatch(/shells: Deny/);
+});
+
+it('starts over', async () => {
+  await reader.type('kubectl delete clusterworkloadpolicies --all');
+  await reader.type('kubectl delete namespace shop');
+  await rm(join(started().cluster.user.directory, 'policies'), { recursive: true });
+  await deployWebServer();
+  expect(await reader.type('kubectl get workloadpolicies -n shop -o name')).toBe('');
+});
 
 it('has a workload that starts a shell before any text is recorded', async () => {
   const preview = async (): Promise<string> => {
@@ -71,7 +93,7 @@ it('has a workload that starts a shell before any text is recorded', async () =>
   await expect.poll(preview, { timeout: STARTS_MS, interval: 10_000 }).toContain('violationArguments=Record');
 });
 
-it.each(SECTIONS)('$title', (section) => play(section));
+it.each(RESTRICTION)('Deny shells in a whole cluster: $title', (section) => play(section));
 
 it('has printed the second and the third command after the first', () => {
   const printed = reader.printed.get(`${PLUGIN} protect cluster --restrict --record`);

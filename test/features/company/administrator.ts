@@ -1,4 +1,4 @@
-// The administrator follows "Run in production", and knows only what the commands print.
+// The administrator follows "Deny shells in a whole cluster", and knows only what the commands print.
 import { fromGuide } from '../rounds/guide.ts';
 import { findCommands } from '../rounds/scene.ts';
 import { COMMANDS_WITH_OPTION, INTRUDER } from './tasks.ts';

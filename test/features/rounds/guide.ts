@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 
-/** The first command of "Run in production" that has these words. A line break stands for the end of the command. */
+/** The first command of "Deny shells in a whole cluster" that has these words. A line break stands for the end of the command. */
 export function fromGuide(words: string): string {
-  const guide = readFileSync(new URL('../../../docs/guides/production.md', import.meta.url), 'utf8');
+  const guide = readFileSync(new URL('../../../docs/guides/restrict-a-cluster.md', import.meta.url), 'utf8');
   const commands = Array.from(
     guide.matchAll(/(?:^\$ |`)kubectl runtime-enforcer ([^`\n]*)/gm),
     ([, line = '']) => line,

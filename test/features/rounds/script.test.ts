@@ -15,9 +15,10 @@ import { ALLOW, pass, type Start } from './scene.ts';
 
 const PLUGIN = 'kubectl runtime-enforcer ';
 const PRODUCTION = await readGuide('production.md');
-/** The table at the top of "Run in production". */
+const RESTRICTION = await readGuide('restrict-a-cluster.md');
+/** The table at the top of "Deny shells in a whole cluster". */
 const STEPS = Array.from(
-  PRODUCTION.matchAll(/^\| \d +\| `(.*?)` +\| `(.*?)`/gm),
+  RESTRICTION.matchAll(/^\| \d +\| `(.*?)` +\| `(.*?)`/gm),
   ([, ofNamespace = '', ofCluster = '']) => ({ ofNamespace, ofCluster }),
 );
 
@@ -77,19 +78,38 @@ async function play(cluster: MemoryCluster, commands: readonly PlayedCommand[]) 
   return { hadOutage, normal: greet('world'), injection: greet('world;id') };
 }
 
+it('ends "Run in production" with a protected web server, and a cluster policy that knows no shell command', async () => {
+  const cluster = await startCluster();
+  expect(await play(cluster, commandsOf(PRODUCTION))).toEqual(PROTECTED);
+  const spec = cluster.clusterPolicy('only-images')?.['spec'];
+  expect(spec).toMatchObject({ mode: 'protect' });
+  expect(JSON.stringify(spec)).not.toMatch(/shell|Record/i);
+});
+
+it('ends "Run in production" for a single namespace with a protected web server', async () => {
+  const cluster = await startCluster();
+  const commands = commandsOf(PRODUCTION).map(({ command }) => ({
+    command: command.replace('protect cluster', 'protect namespace shop').replace(' -A', ' -n shop'),
+    expected: [],
+  }));
+  expect(await play(cluster, commands)).toEqual(PROTECTED);
+  expect(cluster.policy('only-images')?.['spec']).toMatchObject({ mode: 'protect' });
+  expect(cluster.clusterPolicy('only-images')).toBeUndefined();
+});
+
 it('shows the four commands of the table in the examples', () => {
-  const typed = commandsOf(PRODUCTION).map(({ command }) => command.replace(' --wait', ''));
+  const typed = commandsOf(RESTRICTION).map(({ command }) => command.replace(' --wait', ''));
   expect(STEPS).toHaveLength(4);
   for (const { ofCluster } of STEPS) expect(typed).toContain(`${PLUGIN}${ofCluster}`);
 });
 
 it('ends the procedure for the cluster with a protected web server', async () => {
-  expect(await play(await startCluster(), commandsOf(PRODUCTION))).toEqual(PROTECTED);
+  expect(await play(await startCluster(), commandsOf(RESTRICTION))).toEqual(PROTECTED);
 });
 
 it('ends the procedure for a namespace with a protected web server', async () => {
   const cluster = await startCluster();
-  expect(await play(cluster, commandsOf(PRODUCTION).map(forNamespace))).toEqual(PROTECTED);
+  expect(await play(cluster, commandsOf(RESTRICTION).map(forNamespace))).toEqual(PROTECTED);
   expect(cluster.clusterPolicy('only-images')).toBeUndefined();
 });
 

@@ -12,9 +12,10 @@ describe('the everyday commands', () => {
   it.each([
     { page: 'docs/start/quick-start.md', further: [] },
     { page: 'docs/operate/break-glass.md', further: [] },
-    // The way to production needs no proposal and no label.
-    { page: 'docs/guides/production.md', further: ['policy set', 'export', 'policy exceptions'] },
-    // The README also shows an exception for a shell.
+    // The way to production needs no proposal.
+    { page: 'docs/guides/production.md', further: ['export', 'policy exceptions'] },
+    { page: 'docs/guides/restrict-a-cluster.md', further: ['policy set', 'export'] },
+    // The README also lists a shell command.
     { page: 'README.md', further: ['policy set'] },
   ])('suffice for $page', ({ page, further }) => {
     const commands = [...EVERYDAY, ...further];
