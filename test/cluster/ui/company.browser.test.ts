@@ -89,8 +89,8 @@ describe('a cluster policy', () => {
   });
 
   it('shows the next page of the workloads from its first row', async () => {
-    const { page, see, press } = await open();
-    await press('Next', page.getByRole('navigation', { name: 'Pages' }));
+    const { page, see } = await open();
+    await page.getByRole('button', { name: 'Next', exact: true }).click();
     await see('Page 2 of 4');
     expect(await isOnScreen(page.locator('tbody tr').first())).toBe(true);
   });
