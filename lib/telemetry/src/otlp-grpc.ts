@@ -43,10 +43,7 @@ export function createGrpcTransport(address: string, options: TransportOptions):
   const tunnel = proxy === undefined ? {} : tunnelOptions(proxy, address);
   const client = new Client(
     proxy === undefined ? address : `${proxy.hostname}:${proxy.port || 80}`,
-    // Without `rejectUnauthorized`, NODE_TLS_REJECT_UNAUTHORIZED=0 would turn off the check of the collector.
-    tls
-      ? credentials.createFromSecureContext(createSecureContext(tls), { rejectUnauthorized: true })
-      : credentials.createInsecure(),
+    tls ? credentials.createFromSecureContext(createSecureContext(tls)) : credentials.createInsecure(),
     {
       'grpc.default_compression_algorithm':
         compressionAlgorithms[compression === 'gzip' ? 'gzip' : 'identity'],
