@@ -1,33 +1,27 @@
 // Files are applied to policies that others have written too, with the controller's webhooks. kubectl and Helm are real,
 // and the plugin runs in this process. Flux is played, by the requests that it sends.
-import { once } from 'node:events';
 import { mkdir, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import {
   API_VERSION,
   CHANGED_BY_ANNOTATION,
   PLUGIN_MANAGER,
 } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
-import { issueCertificate } from '@runtime-enforcer/certs/authority';
-import { parseReview, reviewAnswer } from '@runtime-enforcer/controller/admission/admission-review';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { NAMESPACE } from '../../../kubectl-plugin/src/testing/run-plugin.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
-import { createObject } from '../../harness/control-plane/create-object.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { watchStoredVersions } from '../../harness/control-plane/stored-versions.ts';
 import {
   type ControllerFixture,
   createControllerFixture,
 } from '../../harness/controller/controller-process.ts';
+import { startMutatingWebhook } from '../../harness/controller/mutating-webhook.ts';
 import { type ClusterContents, createClusterContents } from '../../harness/plugin/cluster-contents.ts';
 import { createPluginRunner, type PluginRunner } from '../../harness/plugin/plugin-runner.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
@@ -252,45 +246,8 @@ it('keeps a path that a tool adds after it has stopped applying on the server', 
 
 /** Installs a mutating webhook that is called before the controller's, and adds `path` to the policies named `vault-*`. */
 async function startAddingWebhook(path: string): Promise<void> {
-  const { authority } = plane.credentials;
-  const { certificate, key } = await issueCertificate(authority, {
-    commonName: 'gatekeeper',
-    dnsNames: ['gatekeeper'],
-    ipAddresses: ['127.0.0.1'],
-    usages: ['server'],
-    now: new Date(),
-    validForMs: 3_600_000,
-  });
-  const answer = (body: string): string => {
-    const { uid, object } = parseReview(body);
-    const isListed = object !== undefined && listItems(object).has(`app allowed ${path}`);
-    const addition = {
-      op: 'add',
-      path: '/spec/rulesByContainer/app/executables/allowed/-',
-      value: path,
-    } as const;
-    return JSON.stringify(reviewAnswer(uid, { allowed: true, patch: isListed ? [] : [addition] }));
-  };
-  const server = createServer({ cert: certificate, key }, (request, response) => {
-    response.setHeader('content-type', 'application/json');
-    text(request).then(
-      (body) => response.end(answer(body)),
-      () => response.destroy(),
-    );
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => {
-    server.close().closeAllConnections();
-  });
   const [group, version] = API_VERSION.split('/');
-  const webhook = {
-    name: 'mutation.gatekeeper.sh',
-    admissionReviewVersions: ['v1'],
-    sideEffects: 'None',
-    clientConfig: {
-      url: `https://127.0.0.1:${(server.address() as AddressInfo).port}/`,
-      caBundle: Buffer.from(authority.certificate).toString('base64'),
-    },
+  const fields = {
     rules: [
       {
         apiGroups: [group],
@@ -301,12 +258,11 @@ async function startAddingWebhook(path: string): Promise<void> {
     ],
     matchConditions: [{ name: 'of-the-test', expression: "object.metadata.name.startsWith('vault-')" }],
   };
-  await createObject(plane.admin.client, {
-    apiVersion: 'admissionregistration.k8s.io/v1',
-    kind: 'MutatingWebhookConfiguration',
-    metadata: { name: 'gatekeeper-mutating-webhook-configuration' },
-    webhooks: [webhook],
-  });
+  await startMutatingWebhook(plane, 'gatekeeper-mutating-webhook-configuration', fields, ({ object }) =>
+    object !== undefined && listItems(object).has(`app allowed ${path}`)
+      ? []
+      : [{ op: 'add', path: '/spec/rulesByContainer/app/executables/allowed/-', value: path }],
+  );
 }
 
 it('keeps a path that another mutating webhook adds, and still removes one that has left the file', async () => {
