@@ -2,15 +2,18 @@
 // applies a policy.
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
-import { join, resolve, sep } from 'node:path';
+import { basename, join, posix, resolve, sep } from 'node:path';
 import { describeError } from '@runtime-enforcer/api/base/errors';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { type KubeObject, stringsOf } from '@runtime-enforcer/kube/kube-object';
 import { listManifestFiles, quoteFile } from '../base/input-file.ts';
+import { recordOf } from '../base/kube-types.ts';
 import { readManifests } from '../base/manifest-files.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { specText, titleOfPolicy } from './compare-files.ts';
+
+const KUSTOMIZATION = /^kustomization\.ya?ml$/;
 
 export interface ExportedPolicy {
   readonly policy: KubeObject;
@@ -72,12 +75,14 @@ export async function findSourceFiles(
   if (managed.length === 0) return [];
   const stored = new Map(managed.map((each) => [titleOfPolicy(each), each]));
   const sources: SourceFile[] = [];
+  const patches = new Set<string>();
   // `resolve` keeps a directory that is named `-` from being read as standard input.
   const path = directory === '-' ? resolve(directory) : directory;
   for (const file of await listManifestFiles(path).catch(skipUnreadable)) {
     try {
       const manifests = await readManifests([file]);
       for (const { kind, name, namespace, data } of manifests) {
+        if (KUSTOMIZATION.test(basename(file))) for (const patch of listPatches(data)) patches.add(patch);
         const policy = stored.get(titleOfPolicy({ kind, metadata: { name, namespace } }));
         if (policy === undefined) continue;
         const differs = specText(policy) !== specText(data as KubeObject);
@@ -90,11 +95,18 @@ export async function findSourceFiles(
   }
   const byPolicy = Map.groupBy(sources, ({ policy }) => policy);
   // Kustomize can merge several files into one policy, so none of those files may get the whole policy.
-  return sources.map((each) =>
-    byPolicy.get(each.policy)?.length === 1
-      ? each
-      : { ...each, obstacle: 'another file names that policy too' },
-  );
+  return sources.map((source) => {
+    if (patches.has(basename(source.file))) return { ...source, obstacle: 'it is a patch for Kustomize' };
+    const isOnlyFile = byPolicy.get(source.policy)?.length === 1;
+    return isOnlyFile ? source : { ...source, obstacle: 'another file names that policy too' };
+  });
+}
+
+/** Returns the paths of the patch files that a `kustomization.yaml` names, relative to its directory. */
+function listPatches(kustomization: unknown): string[] {
+  const { patches, patchesStrategicMerge } = recordOf(kustomization);
+  const paths = [patches].flat().map((patch) => recordOf(patch)['path']);
+  return [...stringsOf(paths), ...stringsOf(patchesStrategicMerge)].map((path) => posix.normalize(path));
 }
 
 /** Returns why the stored policy cannot replace a file that defines nothing but that policy, if there is a reason. */

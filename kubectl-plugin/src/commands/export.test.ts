@@ -288,6 +288,10 @@ it.each<[string, (text: string) => Record<string, string>]>([
   ['it has variables', (text) => ({ 'a.yaml': text.replace('- /a', '- /${TEAM}/a') })],
   ['it has variables', (text) => ({ 'a.yaml': text.replace('- /a', "- '/{{ .Values.team }}/a'") })],
   ['it has other objects too', (text) => ({ 'a.yaml': `${text}---\napiVersion: v1\nkind: ConfigMap\n` })],
+  [
+    'it is a patch for Kustomize',
+    (text) => ({ 'a.yaml': text, 'kustomization.yaml': 'patches: [{ path: ./a.yaml }]' }),
+  ],
   ['it is not YAML', (text) => ({ 'a.json': JSON.stringify(parse(text)) })],
   ['another file names that policy too', (text) => ({ 'a.yaml': text, 'b.yaml': text })],
 ])('does not replace the file of a managed policy if %s', async (obstacle, toFiles) => {
