@@ -80,8 +80,7 @@ export interface GoModule {
   readonly Go: string;
   readonly Replace?: readonly {
     readonly Old: { readonly Path: string };
-    /** A replacement by a directory has no version. */
-    readonly New: { readonly Path: string; readonly Version?: string };
+    readonly New: { readonly Path: string };
   }[];
 }
 

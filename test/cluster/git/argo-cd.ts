@@ -1,20 +1,18 @@
 // A real Argo CD without images: its repository server and application controller, and Redis, as processes on loopback.
 // It has no API server of its own; tests write Applications, as with `argocd --core`.
 
-import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { cachedAsset, contentKey } from '../../../tools/host/cache.ts';
+import { unpackCondaProgram } from '../../../tools/host/conda-package.ts';
 import { debianRoot } from '../../../tools/host/debian-root.ts';
-import { goBuild, goModule } from '../../../tools/host/go.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import type { ControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { freePorts } from '../../harness/control-plane/port.ts';
 import { type ServerProcess, startServer } from '../../harness/control-plane/server-process.ts';
 import type { PluginRunner } from '../../harness/plugin/plugin-runner.ts';
 
-const MODULE = 'github.com/argoproj/argo-cd/v3';
-/** This version is built from source, because the newest one in conda-forge is 3.4.3, which compares in another way. */
-const VERSION = '3.6.7';
+const PACKAGE = 'argocd-cli=3.4.3';
 const REDIS_LIBRARIES = 'atomic1 c6 cap2 gcc-s1 jemalloc2 lzf1 ssl3t64 stdc++6 systemd0 zstd1'.split(' ');
 const REDIS = {
   kind: 'redis',
@@ -27,27 +25,9 @@ export const DESTINATION = 'test';
 
 /** One program for all parts of Argo CD. `ARGOCD_BINARY_NAME` selects the part. */
 export async function argoCdBinary(): Promise<string> {
-  const title = `Argo CD ${VERSION} (from source, some minutes)`;
-  const asset = { kind: 'argocd', key: contentKey([MODULE, VERSION]), title, make: buildArgoCd };
+  const make = async (directory: string) => await unpackCondaProgram(PACKAGE, 'argocd', directory);
+  const asset = { kind: 'argocd', key: contentKey([PACKAGE]), title: `${PACKAGE} (from conda-forge)`, make };
   return join(await cachedAsset(asset), 'argocd');
-}
-
-async function buildArgoCd(directory: string): Promise<void> {
-  const source = join(directory, 'source');
-  await mkdir(source);
-  const { Go: language, Replace = [] } = await goModule(`${MODULE}@v${VERSION}`, source);
-  const lines = ['module argocd', `go ${language}`, `require ${MODULE} v${VERSION}`];
-  // Go ignores the `replace` directives of a required module, so they are repeated here. The one that names a directory
-  // is not needed, because that directory is published as a module too.
-  for (const { Old, New } of Replace)
-    if (New.Version !== undefined) lines.push(`replace ${Old.Path} => ${New.Path} ${New.Version}`);
-  await writeFile(join(source, 'go.mod'), `${lines.join('\n')}\n`);
-  // The build is shorter without optimizations. The standard library keeps them, because it does most work at run time.
-  const compiler = ['-gcflags=all=-N -l -dwarf=false', '-gcflags=std=-dwarf=false'];
-  const linker = `-ldflags=-s -w -X ${MODULE}/common.version=${VERSION}`;
-  const args = [...compiler, linker, '-o', join(directory, 'argocd'), `${MODULE}/cmd`];
-  await goBuild({ directory: source, args, completesModule: true });
-  await rm(source, { recursive: true });
 }
 
 /** Runs Debian's Redis with Debian's libraries, on any host. */
