@@ -302,7 +302,13 @@ it('removes what leaves the file of a promoted policy, and what the file never h
   await learn(shop, 'cart');
   await run(`${PLUGIN} promote deploy-cart --deny-drift`);
   const first = withoutDrift(withoutPath(await run(`${PLUGIN} export deploy-cart`), '/usr/bin/wget'));
-  const second = withoutPath(first, '/usr/bin/curl').replace('mode: monitor', 'mode: protect');
+  const second = withoutPath(first, '/usr/bin/curl');
+  // With this option, Argo CD compares by a dry run of the apply, which calls the webhook. It is the default from 3.6 on.
+  const compareWith = (options: string | null) =>
+    patchApplication('shop', {
+      metadata: { annotations: { 'argocd.argoproj.io/compare-options': options } },
+    });
+  await compareWith('ServerSideDiff=true');
   const lists = await watchAllowList(plane.admin.client, 'deploy-cart', async () => {
     for (const file of [first, second]) {
       await commit({ 'cart-policy': file });
@@ -322,6 +328,7 @@ it('removes what leaves the file of a promoted policy, and what the file never h
     await expect.poll(() => readDrift(shell, 'deploy-cart')).toBe('');
     await expectClusterEqualsGit();
   });
+  await compareWith(null);
   expect(lists).toEqual([
     '/app/server /usr/bin/curl /usr/bin/wget',
     '/app/server /usr/bin/wget',
