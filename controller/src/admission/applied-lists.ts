@@ -71,7 +71,11 @@ function removeBelow(value: unknown, owners: Owners): boolean {
       appliers: owners.appliers.map((each) => fieldsAt(each, key) ?? {}),
       writers: owningWriters.map((each) => fieldsAt(each, key) ?? {}),
     };
-    if (Array.isArray(member)) {
+    if (member === null && ownersOfMember.after === undefined && listItems(before).size > 0) {
+      // If the API server removes the last item of a list that a writer has created, it leaves null behind, and would then
+      // refuse the apply as invalid.
+      Object.assign(value, { [name]: [] });
+    } else if (Array.isArray(member)) {
       const dropped = disownDroppedItems(ownersOfMember);
       if (dropped.size === 0) continue;
       Object.assign(value, { [name]: member.filter((item) => !dropped.has(item)) });

@@ -30,6 +30,8 @@ import { syncLikeFlux } from '../kubectl/flux-sync.ts';
 import { ListHistory, listItems, runPluginWith } from './list-history.ts';
 
 const HISTORIES = IS_WHOLE_SUITE ? 200 : 20;
+/** Set `SEED` to start with the history that a failure names. */
+const FIRST_SEED = Number(process.env['SEED'] ?? 1);
 const HISTORIES_AT_ONCE = 10;
 const FILE = 'chart/templates/policy.yaml';
 const PROMOTE = 'kubectl create --field-manager runtime-enforcer -f chart/templates';
@@ -222,6 +224,17 @@ it('keeps a shell command whose characters the API server escapes, and removes t
   expect(await send(APPLY, 'shells', specOf(kept))).toMatchObject(rulesOf({ ...kept, allowedPatterns: [] }));
 });
 
+it('accepts a file without a list whose promoted items it has replaced, but not one with null for the list', async () => {
+  const withPattern = (pattern: string) => specOf({ ...LEARNED, allowedPatterns: [pattern] });
+  for (const command of [PROMOTE, APPLY]) await send(command, 'replaced', withPattern('/opt/*/old'));
+  await send(APPLY, 'replaced', withPattern('/opt/*/new'));
+  const withNull = specOf({ ...LEARNED, allowedPatterns: null });
+  await expect(send(APPLY, 'replaced', withNull)).rejects.toThrow('must be of type array');
+  expect(await send(APPLY, 'replaced', specOf(LEARNED))).toMatchObject(
+    rulesOf({ ...LEARNED, allowedPatterns: [] }),
+  );
+});
+
 it('keeps the rules of a container that the file lacks, because empty lists would deny its programs', async () => {
   const rulesByContainer = { ...rulesOf(LEARNED), proxy: { executables: { allowed: ['/proxy'] } } };
   for (const command of [PROMOTE, APPLY]) await send(command, 'proxy', { mode: 'protect', rulesByContainer });
@@ -289,7 +302,7 @@ it(
   `loses no item that nobody removed, and keeps none that its only applier dropped, in ${HISTORIES} histories`,
   { timeout: 1_800_000 },
   async () => {
-    const seeds = Array.from({ length: HISTORIES }, (_, index) => index + 1).values();
+    const seeds = Array.from({ length: HISTORIES }, (_, index) => FIRST_SEED + index).values();
     const failures: unknown[] = [];
     const play = async (): Promise<void> => {
       for (const seed of seeds)

@@ -226,17 +226,28 @@ export class ListHistory {
     const rulesByContainer = toRules(file);
     const spec = hasMode ? { mode: 'protect', rulesByContainer } : { rulesByContainer };
     const body = { apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: this.#name }, spec };
-    if (manager === FLUX) {
-      await syncLikeFlux(this.#client, this.#path, body);
-      for (const [item, writer] of this.#writers) {
-        if (writer === 'promotion') continue;
-        applier.holds.add(item);
-        this.#writers.delete(item);
-      }
-    } else {
-      const query = { fieldManager: manager, force: true };
-      const patchType = 'application/apply-patch+yaml';
-      await this.#client.request({ method: 'PATCH', path: this.#path, query, patchType, body });
+    const query = { fieldManager: manager, force: true };
+    const patchType = 'application/apply-patch+yaml';
+    const request =
+      manager === FLUX
+        ? syncLikeFlux(this.#client, this.#path, body)
+        : this.#client.request({ method: 'PATCH', path: this.#path, query, patchType, body });
+    for (const [item, writer] of this.#writers) {
+      if (manager !== FLUX || writer === 'promotion') continue;
+      applier.holds.add(item);
+      this.#writers.delete(item);
+    }
+    try {
+      await request;
+    } catch (error) {
+      // The API server refuses a file if that would empty a list below a container that only another owner keeps in the
+      // policy, or a list that a file without a mode has dropped. Nothing may change then.
+      const emptied = /rulesByContainer\.(\w+)\.executables\.\w+ in body must be of type array/.exec(
+        String(error),
+      );
+      if (emptied === null || (hasMode && (emptied[1] ?? '') in rulesByContainer)) throw error;
+      this.#log.push('the API server refuses that file');
+      return;
     }
     const other = applier === this.#tool ? this.#team : this.#tool;
     for (const item of applier.holds.difference(file).difference(other.holds)) {
