@@ -78,9 +78,7 @@ export const OWN_SHELL_SCENARIOS: readonly Scenario[] = [
     work: async (running) => await mustExport(running, 'returns_2031'),
     needs: {
       kind: 'texts',
-      entries: [
-        'set -euo pipefail\nmkdir -p /data/exports\ntouch /data/exports/{}{}\nls /data/exports | wc -l',
-      ],
+      entries: ['set -euo pipefail\nmkdir -p /data/exports\ntouch /data/{}{}\nls /data/exports | wc -l'],
     },
     // The result of a task is the last line of its output.
     injections: ['a; id; exit', 'a\nid\nexit', 'a$(id >&2); exit'].map(

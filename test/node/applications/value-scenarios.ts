@@ -68,7 +68,7 @@ export const VALUE_SCENARIOS: readonly Scenario[] = [
       kind: 'texts',
       entries: [
         '"/usr/bin/git" --version',
-        "'/usr/bin/git' --git-dir=/srv/git/{}{} 'archive' '--format=tar' --prefix={}{} 'HEAD' | 'gzip' '-n'",
+        "'/usr/bin/git' --git-dir=/srv/{}{} 'archive' '--format=tar' --prefix={}{} 'HEAD' | 'gzip' '-n'",
       ],
       hasEntryByHand: true,
     },

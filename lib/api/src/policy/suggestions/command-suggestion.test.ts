@@ -47,13 +47,18 @@ function runs(settings: Settings, command: readonly string[]): boolean {
 }
 
 it.each([
-  [['/data/archive/a.csv', '/data/archive/b.csv'], '/data/archive/{}{}'],
-  [['/data/archive/old/2026-12-24.csv'], '/data/archive/old/{}{}'],
-  [['/data/archive/a.csv', '/data/export/b.csv'], '/data/{}{}'],
-  [['/data/archive/2026/daily/a.csv', '/data/archive/2026/daily/b.csv'], '/data/archive/{}{}'],
-  [['/data/user7/a.csv', '/data/user7/b.csv'], '/data/{}{}'],
-])('keeps the lasting directories that %j share', (paths, expected) => {
-  expect(entriesFor(paths.map((path) => `gzip ${path}`))).toEqual([`gzip ${expected}`]);
+  ['/tmp/upload-aXbKqz/', '/tmp/upload-PqRsTu/'],
+  ['/data/uploads/acme/', '/data/uploads/globex/'],
+])('allows the next directory after all samples were in %s', (seen, next) => {
+  const allowedShellCommands = entriesFor(
+    ['cat', 'dog', 'owl'].map((name) => `convert ${seen}${name}.jpg out.png`),
+  );
+  expect(runs({ allowedShellCommands }, ['sh', '-c', `convert ${next}cat.jpg out.png`])).toBe(true);
+});
+
+it('does not take changes to the arguments of two programs for a list of varying length', () => {
+  const texts = ['echo Pack  | gzip | wc -c', 'echo Pack a | gzip | wc -c', 'echo Pack a | gzip -9 | wc -c'];
+  expect(entriesFor(texts)).toEqual(texts);
 });
 
 describe('a text without a varying argument stays constant', () => {
@@ -155,7 +160,7 @@ describe('an argument that varies, or that holds a date or a generated name, bec
     [PING, PINGS],
     ['gzip /data/{}{}', ['gzip /data/a.csv', "gzip '/data/b c.csv'"]],
     ['gzip {}{}', ['gzip /data/a.csv', 'gzip /logs/a.csv']],
-    ['gzip /backup/shop/{}{}', ['gzip /backup/shop/2026-12-24.sql']],
+    ['gzip /backup/{}{}', ['gzip /backup/shop/2026-12-24.sql']],
     ['gzip {}{}', ['gzip 2026/12/a.sql']],
     ['cat /tmp/{}{}', ['cat /tmp/job-x7Kq2P.json']],
     ['cat /tmp/{}{}', ['cat /tmp/worker-104.pid']],

@@ -489,12 +489,25 @@ function toConstantSettings(equal: readonly SeenCommand[]): Settings {
  */
 function isLongestList(structure: CommandStructure, all: readonly KnownCommand[]): boolean {
   const namesOf = (each: CommandStructure) => each.named.map(({ name }) => name).join(' ');
-  const lengthOf = ({ pieces }: CommandStructure) => pieces.filter(({ kind }) => kind === 'operand').length;
   const names = namesOf(structure);
-  const lengths = new Set(
-    all.filter((each) => namesOf(each.structure) === names).map((each) => lengthOf(each.structure)),
-  );
-  return lengths.size >= LIST_LENGTHS && lengthOf(structure) === Math.max(...lengths);
+  const similar = all
+    .filter((each) => namesOf(each.structure) === names)
+    .map((each) => countOperands(each.structure));
+  // Each place is counted separately. One argument less for `echo` and one more for `gzip` do not make a list.
+  return countOperands(structure).some((count, place) => {
+    const lengths = new Set(similar.map((counts) => counts[place] ?? 0));
+    return lengths.size >= LIST_LENGTHS && count === Math.max(...lengths);
+  });
+}
+
+/** Returns the number of operands in each part of a shell command. Operators such as `|` divide the parts. */
+function countOperands({ pieces }: CommandStructure): number[] {
+  const counts = [0];
+  for (const { kind } of pieces) {
+    if (kind === 'separator') counts.push(0);
+    else if (kind === 'operand') counts.push((counts.pop() ?? 0) + 1);
+  }
+  return counts;
 }
 
 /** Whether a suggested rule could let `rm` delete any path, because a placeholder has no fixed directory before it. */

@@ -52,19 +52,13 @@ const PROCESS_TOOLS = toSet('jcmd jmap jstack jstat kill lsof pgrep pkill pmap p
 
 /**
  * The parts of a value's start that a rule keeps if all values share them. They are tried in order: `name=`, then
- * `https://` or `host:`, and then a host or a first directory up to its `/`. Further directories follow
- * in {@link findSharedPrefix}.
+ * `https://` or `host:`, and then a host or a first directory up to its `/`.
  */
 const PREFIXES = [
   /^[a-zA-Z_][\w.]*=/,
   /^(?:[a-z][a-z\d+]*:\/\/|(?![\da-f]{1,4}:)[\w.@-]+:(?=\S))/,
   /^(?:\.{0,2}\/)?[\w.:@-]+\//,
 ];
-/**
- * Matches a further directory that a rule keeps if all values share it, such as `archive/`. A name with a digit is left
- * out, because it may be an ID or a version that differs next time.
- */
-const NAMED_DIRECTORY = /^[a-zA-Z_][a-zA-Z_.-]*\//;
 /**
  * Matches a URL up to its path or query, such as `https://app:PASSWORD@host/`, `jdbc:mysql://a,b/` or `https://host?`.
  * NUL stands for each credential.
@@ -158,20 +152,13 @@ function findHostWithCredential(values: readonly string[]): string | undefined {
 
 function findSharedPrefix(values: readonly string[]): string {
   let prefix = '';
-  const findNext = (pattern: RegExp): string | undefined => {
+  for (const pattern of PREFIXES) {
     const [part, ...others] = new Set(
       values.map((value) => pattern.exec(value.slice(prefix.length))?.[0] ?? ''),
     );
-    return part === undefined || others.length > 0 || holdsGeneratedName(part) ? undefined : part;
-  };
-  for (const pattern of PREFIXES) {
-    const part = findNext(pattern);
-    if (part === undefined) return prefix;
+    if (part === undefined || others.length > 0 || holdsGeneratedName(part)) break;
     prefix += part;
   }
-  // The path of a URL can be a secret, as in a webhook, and must not be copied into a policy.
-  if (prefix.includes('://')) return prefix;
-  for (let part = findNext(NAMED_DIRECTORY); part; part = findNext(NAMED_DIRECTORY)) prefix += part;
   return prefix;
 }
 
