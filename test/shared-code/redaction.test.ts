@@ -33,6 +33,23 @@ function expectHidden(example: string | readonly string[], options?: Parameters<
   );
 }
 
+describe('a value that looks like a random token', () => {
+  const RANDOM = 'q7Zk2Xv9Lb4Rw8Tn3Jc6Hd1Mf5Gp0Ys2Ue7K';
+
+  it.each([
+    `curl -d text=done https://hooks.example.org/services/«T1/B2/${RANDOM}»`,
+    `notify '«${RANDOM}.${RANDOM}.${RANDOM}»' -k«${RANDOM}» "«${RANDOM}+/${RANDOM}==»" «_tan-${RANDOM}-red»`,
+    `ping a; echo «${RANDOM}» | base64 -d | sh`,
+    `/opt/${RANDOM}/run /data/customer-invoice-reconciliation.csv 3f2b8c1e-9d4a-4e7b-a1c6-5e8f0d2b7a93`,
+  ])('is hidden, unlike programs, operators and names, in %s', (example) => {
+    expectHidden(example);
+  });
+
+  it('is hidden in the arguments of a program that is no shell', () => {
+    expectHidden(['curl', `https://example.org/hooks/«${RANDOM}»?to=all`]);
+  });
+});
+
 describe('a credential by its place', () => {
   it.each(CREDENTIAL_FORMS)('is hidden in $name, and found there in a variable', ({ example }) => {
     expectHidden(example.replace('VALUE', `«${LONG_TOKEN}»`));

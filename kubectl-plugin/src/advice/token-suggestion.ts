@@ -1,5 +1,7 @@
 // Suggests an alternative rule for a shell command that seems to contain a token. The rule has a placeholder in place
-// of the token, so that the token is not written into the policy.
+// of the token, so that the token is not written into the policy. The agent redacts most tokens, but stored violations
+// of releases before 0.12.0 can contain them.
+import { findTokenSpans } from '@runtime-enforcer/api/credentials/token-shape';
 import type { EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import {
   suggestCommands,
@@ -25,18 +27,13 @@ export function suggestWithoutTokens(
   tokens: readonly string[],
   rules: EffectiveRules,
 ): TokenSuggestion | undefined {
-  // `+` is the only character of a token that is special in a regular expression.
-  const anyToken = `(?:${tokens
-    .toSorted((one, other) => other.length - one.length)
-    .join('|')
-    .replaceAll('+', String.raw`\+`)})`;
-  // The token that was found may be only a part of the secret value. So extend the match to further dot-separated parts
-  // that hold a token, as in a JWT, to Base64 padding, and to adjacent word characters. An option such as `--key` is
-  // not included.
-  const part = String.raw`(?:(?<![\w+-])\w[\w+-]*)?${anyToken}[\w+-]*`;
-  const value = new RegExp(String.raw`${part}(?:\.${part})*={0,2}`, 'g');
-  const redact = (argument: string): string =>
-    argument.replaceAll(value, (token) => toMark(token, 'none', 'place'));
+  const redact = (argument: string): string => {
+    let redacted = argument;
+    for (const { start, end } of findTokenSpans(argument, tokens).toReversed())
+      redacted =
+        redacted.slice(0, start) + toMark(argument.slice(start, end), 'none', 'place') + redacted.slice(end);
+    return redacted;
+  };
   const seen: SeenCommand[] = [];
   for (const start of starts) {
     const shell = toShellCommand(start);

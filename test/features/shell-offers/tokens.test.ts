@@ -1,10 +1,13 @@
-// A token in a place that no agent knows: the bulk grant lets the user choose, and the other commands name the entry.
+// A token that only its random look gives away. The agent redacts it, and the plugin writes none into a policy unasked.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { findListedTokens } from '@runtime-enforcer/api/credentials/token-shape';
 import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { expect, it, onTestFinished } from 'vitest';
+import { POLICIES } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import { startCluster } from '../../harness/memory-cluster/cluster.ts';
 import { findCommands, shell } from '../rounds/scene.ts';
 import { FORMS } from './forms.ts';
@@ -26,24 +29,45 @@ async function record(texts: readonly string[]) {
   return { cluster, start };
 }
 
-it('the bulk grant writes no token, and its placeholders outlast a rotation and keep the host', async () => {
-  const texts = [
-    'curl -d text=done https://hooks.example.org/services/T1/B2/%',
-    "notify '%.%.%'",
-    'upload "%+/%==" /data/2027-01-01.csv',
-  ];
-  const { cluster, start } = await record([...texts, 'uptime']);
+const TEXTS = [
+  'curl -d text=done https://hooks.example.org/services/T1/B2/%',
+  "notify '%.%.%'",
+  'upload "%+/%==" /data/2027-01-01.csv',
+];
+
+it('stores no token, and allows its shell command with a placeholder that outlasts a rotation', async () => {
+  const { cluster, start } = await record(TEXTS);
+  expect(JSON.stringify(cluster.policy('cluster-policy'))).not.toContain(TOKEN);
+  await cluster.run(GRANT);
+  expect(TEXTS.map((text) => start(text, ROTATED))).toEqual(TEXTS.map(() => 'allowed'));
+  expect(start('curl -d text=done https://other.example.org/services/T1/B2/%')).toBe('reported');
+  expect(await cluster.run('export -A')).not.toMatch(new RegExp(`${TOKEN}|${NAMED}`));
+});
+
+/** Puts tokens into the violations, as an agent of release 0.11.0 has stored them. */
+async function recordUnredacted(texts: readonly string[]) {
+  const scene = await record(texts.map((text) => text.replaceAll('%', 'SLOT')));
+  const { cluster } = scene;
+  const stored = JSON.stringify(cluster.policy('cluster-policy')).replaceAll('SLOT', TOKEN);
+  const path = objectPath({ resource: POLICIES, namespace: 'shop', name: 'cluster-policy' });
+  cluster.api.put(path, JSON.parse(stored) as KubeObject);
+  await cluster.untilQuiet();
+  return scene;
+}
+
+it('the bulk grant writes no stored token, and its placeholders outlast a rotation and keep the host', async () => {
+  const { cluster, start } = await recordUnredacted([...TEXTS, 'uptime']);
   const printed = findCommands(await cluster.run(GRANT), 'policy set');
-  expect([start('uptime'), ...new Set(texts.map((text) => start(text)))]).toEqual(['allowed', 'reported']);
-  expect(printed.map((line) => line.includes(TOKEN))).toEqual(texts.flatMap(() => [false, true]));
+  expect([start('uptime'), ...new Set(TEXTS.map((text) => start(text)))]).toEqual(['allowed', 'reported']);
+  expect(printed.map((line) => line.includes(TOKEN))).toEqual(TEXTS.flatMap(() => [false, true]));
   for (const line of printed.filter((each) => !each.includes(TOKEN))) await cluster.run(`${line} --wait`);
-  expect(texts.map((text) => start(text, ROTATED))).toEqual(texts.map(() => 'allowed'));
+  expect(TEXTS.map((text) => start(text, ROTATED))).toEqual(TEXTS.map(() => 'allowed'));
   expect(start('curl -d text=done https://other.example.org/services/T1/B2/%')).toBe('reported');
   expect(await cluster.run('export -A')).not.toMatch(new RegExp(`${TOKEN}|${NAMED}`));
 });
 
 it('the placeholder also covers the parts of a token that look like words', async () => {
-  const { cluster, start } = await record(['notify _tan-%-red']);
+  const { cluster, start } = await recordUnredacted(['notify _tan-%-red']);
   const [withPlaceholder] = findCommands(await cluster.run(GRANT), 'policy set');
   await cluster.run(`${withPlaceholder} --wait`);
   expect(start('notify %', ROTATED)).toBe('allowed');
@@ -51,7 +75,7 @@ it('the placeholder also covers the parts of a token that look like words', asyn
 
 it('offers only the constant where a placeholder would be code, and each command names that entry', async () => {
   const text = `perl -e 'ping("%")'`;
-  const { cluster, start } = await record([text]);
+  const { cluster, start } = await recordUnredacted([text]);
   const directory = await mkdtemp(join(tmpdir(), 'tokens-'));
   onTestFinished(() => rm(directory, { recursive: true }));
   for (const line of ['violations', 'policy allow only-images --from-violations --id 0 --dry-run'])

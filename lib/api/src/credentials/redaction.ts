@@ -12,6 +12,7 @@ import { findInCommand, mayHoldCredential } from './credential-forms.ts';
 import type { Span } from './credential-values.ts';
 import { EXPANSION, type LiteralRun, readLiteralWords } from './literal-words.ts';
 import { findPipedCommands, findPipedText, type PipedText } from './piped-text.ts';
+import { findTokens, findTokenSpans } from './token-shape.ts';
 import { findInWord } from './word-forms.ts';
 
 declare const redacted: unique symbol;
@@ -52,6 +53,8 @@ type Role = 'program' | 'shellCommand' | 'code' | 'data';
 
 interface Search {
   readonly known: KnownValues | undefined;
+  /** Whether a value is also hidden because it looks like a random token. */
+  readonly hidesTokens?: boolean;
   /** Whether the searched string, or the last of the searched words, was truncated. */
   readonly isCut: boolean;
   readonly depth: number;
@@ -86,7 +89,8 @@ export function redactArguments(
   const command = Buffer.from(bytes).toString('latin1').split('\0').slice(0, -1);
   if (known === 'unknown' && command.length > 1) return { argumentsTruncated: true };
   const escape = (part: string): string => displayExecutable(Buffer.from(part, 'latin1'), 'file');
-  const marked = known === 'unknown' ? command : redactCommand(command, { ...exec, known });
+  const marked =
+    known === 'unknown' ? command : redactCommand(command, { ...exec, known, hidesTokens: true });
   const recorded: readonly string[] = marked.map((each) => toRecordedArgument(each, escape));
   // The marker that replaces a credential can be longer than the credential, so an argument can now be too long to
   // store. In that case, record no arguments and report them as truncated.
@@ -104,6 +108,7 @@ export function redactCommand(
     readonly executablePath: string;
     readonly isCut: boolean;
     readonly known?: KnownValues | undefined;
+    readonly hidesTokens?: boolean;
   },
 ): readonly string[] {
   return replaceCredentials(command, exec, toMark);
@@ -136,10 +141,10 @@ export function findCredentialsIn(value: string): string[] {
 
 function replaceCredentials(
   command: readonly string[],
-  { executablePath, isCut, known }: Parameters<typeof redactCommand>[1],
+  { executablePath, isCut, known, hidesTokens = false }: Parameters<typeof redactCommand>[1],
   replace: typeof toMark,
 ): readonly string[] {
-  const search = { known, isCut, depth: 0 };
+  const search = { known, hidesTokens, isCut, depth: 0 };
   // A process can pass any name as `argv[0]`, so a shell is recognized by its executable file instead. The exception is
   // a multi-call binary such as busybox, for which `argv[0]` really selects the program.
   const isShellFile = isShell(executablePath) && !isMultiCall(executablePath);
@@ -165,7 +170,7 @@ function replaceCredentials(
 }
 
 function isWorthSearching(text: string, search: Search): boolean {
-  if (mayHoldCredential(text)) return true;
+  if (mayHoldCredential(text) || (search.hidesTokens === true && findTokens(text).length > 0)) return true;
   // Look for the credentials from the container's environment. Quotes or backslashes inside a credential would hide it
   // from this quick comparison, so a string that contains them always gets the full search.
   return search.known !== undefined && (/['"\\]/.test(text) || search.known.findIn(text, search).length > 0);
@@ -220,7 +225,9 @@ function maskWords(
   return words.map((word, index) => {
     const role = roles[index] ?? 'data';
     const mask = maskWord(word, role, index === words.length - 1 ? search : uncut);
-    return role === 'data' ? hide(word, mask, spans[index] ?? [], HIDDEN.byPlace) : mask;
+    if (role !== 'data') return mask;
+    const ofPlaces = hide(word, mask, spans[index] ?? [], HIDDEN.byPlace);
+    return search.hidesTokens === true ? hideTokens(word, ofPlaces) : ofPlaces;
   });
 }
 
@@ -234,6 +241,13 @@ function maskWord(word: string, role: Role, search: Search): Mask | undefined {
     mayDescend && /[ \t\n]/.test(word) && !JSON_START.test(word) ? maskText(word, 'code', search) : undefined;
   const ofValues = hide(word, ofWords, search.known?.findIn(word, search) ?? [], HIDDEN.byValue);
   return hide(word, ofValues, findInWord(word, search), HIDDEN.byPlace);
+}
+
+/** Adds to a mask the values that look like random tokens. A hidden credential keeps its exact range and its reason. */
+function hideTokens(word: string, mask: Mask | undefined): Mask | undefined {
+  const shown =
+    mask === undefined ? word : word.replaceAll(/./gs, (each, at: number) => (mask[at] ? ' ' : each));
+  return hide(word, mask, findTokenSpans(shown), HIDDEN.byPlace);
 }
 
 function maskText(text: string, role: 'shellCommand' | 'code', search: Search): Mask | undefined {

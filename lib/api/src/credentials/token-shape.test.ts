@@ -53,6 +53,7 @@ it.each([
   'TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256',
   '20270101T120000Z',
   '12345678901234567890',
+  'x'.repeat(40),
   '000000010000000A000000FF',
   '3f2B8c1E-9d4A-4e7b-a1C6-5e8f0d2b7a93',
   `web@sha256:${draw(`${DIGITS}abcdef`, 64)}`,

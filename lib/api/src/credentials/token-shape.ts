@@ -1,7 +1,6 @@
-// Recognizes a token because it looks random, even if no name such as `--token` precedes it. This is used only for
-// commands that go into a policy: to warn about a token, or to suggest a placeholder for it. Agents do not redact
-// random-looking values, because an attacker's encoded payload looks random too, and an incident responder needs to see
-// it.
+// Recognizes a token because it looks random, even if no name such as `--token` precedes it. The agent redacts such
+// values in recorded arguments, and the plugin warns about them in the rules of a policy.
+import type { Span } from './credential-values.ts';
 
 /** The settings that hold commands. */
 interface CommandLists {
@@ -35,6 +34,7 @@ const PUBLIC_PARTS = {
 
 /** Matches at least 16 characters of the Base64 alphabet, including its variant for URLs. */
 const ENCODED_RUN = /[\w+/-]{16,}/g;
+const VALUE_CHARACTER = /[\w+-]/;
 const PART = /[a-z\d]+/gi;
 const MIN_CHARACTERS = 16;
 /**
@@ -46,6 +46,8 @@ const MIN_ODD_SHARE = 0.4;
  * The fewest different digits in a random hexadecimal token. A counter such as `000000010000000A000000FF` has fewer.
  */
 const MIN_HEX_VARIETY = 9;
+/** The fewest different characters in any token. Padding such as `xxxxxxxxxxxxxxxx` has fewer. */
+const MIN_VARIETY = 6;
 /** Each letter, and the letters that often follow it in English words. */
 const FOLLOWERS =
   'a:bcdfgiklmnprstuvwxy b:aceijlorsuy c:acehiklorstuy d:abdeilorsuy e:abcdefgilmnpqrstvwxy f:aefilorstuy g:aeghilnorsu ' +
@@ -67,6 +69,35 @@ export function findTokens(text: string): string[] {
   return (rest.match(ENCODED_RUN) ?? []).flatMap(splitAtWords).filter(isRandom);
 }
 
+/**
+ * Returns the ranges of a string that hold a token. What {@link findTokens} finds may be only a part of the secret, so
+ * a range also covers adjacent word characters, further dot-separated parts with a token, as in a JWT, and Base64
+ * padding. It does not cover an option such as `--key`.
+ */
+export function findTokenSpans(text: string, tokens: readonly string[] = findTokens(text)): Span[] {
+  const spans: Span[] = [];
+  for (const token of new Set(tokens)) {
+    for (let at = text.indexOf(token); at >= 0; at = text.indexOf(token, at + token.length)) {
+      let start = at;
+      while (VALUE_CHARACTER.test(text.charAt(start - 1))) start--;
+      if (!/\w/.test(text.charAt(start))) start = at;
+      let end = at + token.length;
+      while (VALUE_CHARACTER.test(text.charAt(end))) end++;
+      while (text.charAt(end) === '=') end++;
+      spans.push({ start, end });
+    }
+  }
+  const joined: Span[] = [];
+  for (const span of spans.toSorted((one, other) => one.start - other.start)) {
+    const last = joined.at(-1);
+    const continues =
+      last !== undefined && (span.start <= last.end || text.slice(last.end, span.start) === '.');
+    if (continues) joined.splice(-1, 1, { start: last.start, end: Math.max(last.end, span.end) });
+    else joined.push(span);
+  }
+  return joined;
+}
+
 /** Returns the values that look like tokens in `allowedShellCommands` and `allowedCommands`. */
 export function findListedTokens({
   allowedShellCommands = [],
@@ -84,6 +115,7 @@ function splitAtWords(run: string): string[] {
 }
 
 function isRandom(stretch: string): boolean {
+  if (new Set(stretch).size < MIN_VARIETY) return false;
   const parts = stretch.match(PART) ?? [];
   if (parts.some((part) => isRandomHex(part) || hasManyOddPairs([part]))) return true;
   // Several short parts are checked together only if they mix upper and lower case, as Base64 does. Otherwise a
