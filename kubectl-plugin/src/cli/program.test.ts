@@ -152,6 +152,11 @@ describe('runProgram', () => {
 
   it.each([
     ['polcy list', "unknown command 'polcy' (Did you mean policy?)"],
+    [
+      'pause deploy/web --for 1h',
+      `unknown command 'pause' (Did you mean "unprotect deploy/NAME --for 1h --reason TEXT"?)`,
+    ],
+    ['policy resume web', `unknown command 'resume' (Did you mean "unprotect deploy/NAME --for 0"?)`],
     ['policy lst', "unknown command 'lst' (Did you mean list?)"],
     ['list', "unknown command 'list' (Did you mean proposal list or policy list?)"],
     ['protect web', "unknown command 'web' (Did you mean policy protect?)"],

@@ -17,6 +17,12 @@ import type { Connection } from '../cluster/connection.ts';
 
 const HELP_CODES = new Set(['commander.help', 'commander.helpDisplayed', 'commander.version']);
 const USAGE_PREFIX = /^error: /;
+/** The commands for what the manual calls pausing and resuming, which users may type instead. */
+const MEANT_COMMANDS: ReadonlyMap<string, string> = new Map([
+  ['pause', 'unprotect deploy/NAME --for 1h --reason TEXT'],
+  ['resume', 'unprotect deploy/NAME --for 0'],
+  ['unpause', 'unprotect deploy/NAME --for 0'],
+]);
 
 /** Runs a command line. Throws a UsageError if it is invalid; errors of the command propagate. */
 export async function runProgram(
@@ -138,6 +144,12 @@ function usageError(error: CommanderError, program: Command, args: readonly stri
   const [message = '', ...more] = error.message.replace(USAGE_PREFIX, '').split('\n');
   const command = commandOf(program, args);
   const remedy = `see ${fullName(command)} --help`;
+  const meant = MEANT_COMMANDS.get(/^unknown command '(.*)'$/.exec(message)?.[1] ?? '');
+  if (meant !== undefined)
+    return new UsageError(
+      `${message} (Did you mean "${meant}"?)`,
+      `see ${fullName(program)} unprotect --help`,
+    );
   // The user may have left out the first word of a command, as in `ack` for `policy ack`. Look for such longer
   // commands, so that the error can suggest them.
   const elsewhere =
