@@ -106,16 +106,24 @@ it('repeats and renews a stored exception that names the only container', async 
   expect(web.exec(...shell('date'))).toBe('denied');
 });
 
-it('takes nothing from the other containers when a shell command is removed from one of two', async () => {
-  const { cluster, web } = await startAllowed(SET);
-  await web.changeTemplate({ spec: { containers: [APP, HELPER] } });
-  const printed = await cluster.run(
-    SET.replace('app allowedShellCommands+', 'helper allowedShellCommands-'),
-    { exitCode: 1 },
-  );
-  expect(printed).toContain('the exception for every container of Deployment web');
-  expect(web.exec(...shell('date'))).toBe('allowed');
-});
+it.each([
+  [APP.name, HELPER.name],
+  [HELPER.name, APP.name],
+])(
+  'removes a shell command from %s after a second container was added, and leaves it to %s',
+  async (one, other) => {
+    const { cluster, web } = await startAllowed(SET);
+    await web.changeTemplate({ spec: { containers: [APP, HELPER] } });
+    const removeFrom = (name: string) =>
+      cluster.run(SET.replace('app allowedShellCommands+', `${name} allowedShellCommands-`));
+    const decide = () => [one, other].map((container) => web.exec(...shell('date', { container })));
+    expect(await removeFrom(one)).toContain('every container of Deployment web');
+    expect(decide()).toEqual(['denied', 'allowed']);
+    await removeFrom(other);
+    expect(decide()).toEqual(['denied', 'denied']);
+    expect(exceptionsIn(cluster)).toEqual([]);
+  },
+);
 
 it('does not restrict a sidecar that may start any shell', async () => {
   const { cluster, web } = await startAllowed(

@@ -49,31 +49,44 @@ export function detachShellCommands(
 }
 
 /**
- * Completes a request to remove shell commands from a container. Returns the same request for each workload that has
- * only that container, and whose shell commands are in an exception that names no container.
+ * Completes a request to remove shell commands from a container, if they are in an exception that names a workload with
+ * that container, but no container.
+ * @returns `removals`, the same request for each such exception, and `kept`, the exceptions that keep the removed shell
+ *   commands allowed for the workload's other containers, which may have come to need them
  */
 export function listDetachedRemovals(
   removal: PolicyException,
   stored: readonly PolicyException[],
   workloads: Workloads,
-): PolicyException[] {
+): { readonly removals: readonly PolicyException[]; readonly kept: readonly PolicyException[] } {
   const { container, ...scope } = removal;
   const executables = shellCommandsIn(removal);
-  if (container === undefined || hasNoSettings(executables)) return [];
   const removals: PolicyException[] = [];
+  const kept: PolicyException[] = [];
   for (const exception of stored) {
-    if (exception.container !== undefined || !containsScope(scope, exception)) continue;
-    if (!isForOnlyContainer({ ...exception, container }, workloads)) continue;
+    if (container === undefined || exception.container !== undefined || !containsScope(scope, exception))
+      continue;
+    const names = listContainers(exception, workloads);
+    const { common } = splitSettings(executables, exception.executables);
+    if (!names.includes(container) || hasNoSettings(common)) continue;
     if (!removals.some((each) => isSameScope(each, exception))) removals.push({ ...exception, executables });
+    const { mode: _mode, ...terms } = exception;
+    for (const name of names)
+      if (name !== container) kept.push({ ...terms, container: name, executables: common });
   }
-  return removals;
+  return { removals, kept };
 }
 
-function isForOnlyContainer(
-  { namespace, workload, image, container }: PolicyException,
+function isForOnlyContainer(exception: PolicyException, workloads: Workloads): boolean {
+  const names = listContainers(exception, workloads);
+  return names.length === 1 && names[0] === exception.container;
+}
+
+/** Returns the containers in the pod template of an exception's workload, or none if it is not for one workload. */
+function listContainers(
+  { namespace, workload, image }: PolicyException,
   workloads: Workloads,
-): boolean {
-  if (namespace === undefined || workload === undefined || image !== undefined) return false;
-  const names = containerNames(workloads.workload(workload).template);
-  return names.length === 1 && names[0] === container;
+): readonly string[] {
+  if (namespace === undefined || workload === undefined || image !== undefined) return [];
+  return containerNames(workloads.workload(workload).template);
 }

@@ -179,14 +179,17 @@ export async function fitToOnlyContainers(
   if (requests.every((each) => hasNoSettings(shellCommandsIn(each)))) return edit;
   const namespace = await readNamespace(reader, source.policy.metadata.namespace, PODS_AND_OBJECTS);
   const { exceptions } = toChangedPolicy(source, source.object, 'namespace');
-  const further = edit.withdrawals
+  const detached = edit.withdrawals
     // `--for 0` without a workload ends only the exception without a workload.
     .filter(({ wanted, reach }) => reach === 'within' || wanted.workload !== undefined)
-    .flatMap(({ wanted }) => listDetachedRemovals(wanted, exceptions, namespace))
+    .map(({ wanted }) => listDetachedRemovals(wanted, exceptions, namespace));
+  const further = detached
+    .flatMap(({ removals }) => removals)
     .map((wanted): Withdrawal => ({ wanted, reach: 'same' }));
+  const granted = edit.granted.flatMap((each) => detachShellCommands(each, exceptions, namespace));
   return {
     ...edit,
-    granted: edit.granted.flatMap((each) => detachShellCommands(each, exceptions, namespace)),
+    granted: [...granted, ...detached.flatMap(({ kept }) => kept)],
     withdrawals: [...edit.withdrawals, ...further],
   };
 }
