@@ -85,7 +85,7 @@ describe('a dropped program', () => {
     for (const pod of [one, one, other]) pod?.exec('/tmp/miner', CREATED);
     const output = await print(cluster, OF_MINER);
     expect(output).toMatch(
-      /^Denied: .*\n\nPods: +web-\S+, web-\S+\nCaller: +\/app\/server\nFile: +created in the container \(Created\)\nCount: +denied 3 times\nFirst seen: .*\nLast seen: .*\nAlso tried: .* \/usr\/bin\/dash by \/app\/server: denied 1 time\n/,
+      /^Denied: .*\n\nImage: .*\nPause: +A pause would also let the suspected exec run\..*\nPods: +web-\S+, web-\S+\nCaller: +\/app\/server\nFile: +created in the container \(Created\)\nCount: +denied 3 times\nFirst seen: .*\nLast seen: .*\nAlso tried: .* \/usr\/bin\/dash by \/app\/server: denied 1 time\n/,
     );
     expect(output).not.toMatch(/Modified|chmod/);
     expect(output).toMatch(/\nIf this is an attack:\n[^]*\nIf the workload needs it:\n[^]*--allow-drift/);
@@ -215,9 +215,11 @@ describe.each([
       await cluster.untilQuiet();
     }
     const output = await print(cluster, OF_SHELL);
-    expect(output).toMatch(/Command: +sh -c 'ping -c1 x;id' \(denied 1 time\)\n +sh -c 'ping -c1 a'/);
+    expect(output).toMatch(
+      /Command: +sh -c 'ping -c1 x;id' \(denied 1 time, may be an injection\)\n +sh -c 'ping -c1 a'/,
+    );
     expect(output).toMatch(/If this is an attack:\n.*;id` may be an attack/);
-    expect(policyCommandsIn(output)).toEqual([]);
+    expect(policyCommandsIn(output)).toEqual([expect.stringContaining("+=ping -c1 a'")]);
 
     web.exec(SHELL, shell('ping -c1 a'));
     expect(await print(cluster, OF_SHELL)).toMatch(/If this is an attack:\n.*;id` may be an attack/);

@@ -6,7 +6,7 @@ import { findCommands, MINER, shell, type Start } from './rounds/scene.ts';
 const EXPLAIN = 'explain deploy/web /usr/bin/dash';
 
 describe.each([
-  { scope: 'namespace shop', role: 'runtime-enforcer-policy-writer' },
+  { scope: 'namespace shop', role: 'runtime-enforcer-operator' },
   { scope: 'cluster', role: 'runtime-enforcer-cluster-policy-writer' },
 ])('under protect $scope', ({ scope, role }) => {
   /** Has each start denied, and returns the advice on the last one for the case that the workload needs it. */
@@ -19,7 +19,8 @@ describe.each([
       await cluster.untilQuiet();
     }
     const output = await cluster.run(EXPLAIN, { exitCode: 3 });
-    const [, need = ''] = output.split('If the workload needs it:');
+    const [, branch = ''] = output.split('If the workload needs it:');
+    const [need = ''] = branch.split('If this is an attack:');
     async function listRunningAfter(command: string | undefined, texts: readonly string[]) {
       await cluster.run(`${command ?? expect.fail(output)} --wait`);
       return texts.filter((text) => web.exec(...shell(text)) === 'allowed');
@@ -30,33 +31,36 @@ describe.each([
   it('prints one command and the role that may run it, and does not vouch for the shell command', async () => {
     const { need, commands, listRunningAfter } = await explainAfter(shell('du -s /data'));
     expect(commands).toHaveLength(1);
-    expect(need).toContain(`the role ${role} gives`);
+    expect(need).toContain(`the ClusterRole ${role} `);
     expect(need).toContain('cannot tell whether the application was meant to run this shell command');
     expect(need).not.toContain('Sign of');
     expect(await listRunningAfter(commands[0], ['du -s /data', 'du -s /data; id'])).toEqual(['du -s /data']);
   });
 
-  it.each<[string, readonly Start[]]>([
-    ['started /tmp/miner, which is not from its image', [MINER, shell('date')]],
-    ['ran `ping a; id`', [shell('ping a'), shell('ping a; id'), shell('date')]],
-    ['has a pipe, a redirection or a second command', [shell('cat /etc/passwd | wc')]],
-  ])('names the sign "%s" before the command', async (sign, starts) => {
+  it.each<[string, readonly Start[], number]>([
+    ['started /tmp/miner, which is not from its image', [MINER, shell('date')], 1],
+    ['ran `ping a; id`', [shell('ping a'), shell('ping a; id'), shell('date')], 2],
+    ['has a pipe, a redirection or a second command', [shell('cat /etc/passwd | wc')], 1],
+  ])('names the sign "%s" before the command', async (sign, starts, count) => {
     const { need, commands } = await explainAfter(...starts);
     expect(need.split('To allow it')[0]).toMatch(/Sign of an attack: /);
     expect(need).toContain(sign);
     expect(need).not.toContain('cannot tell');
-    expect(commands).toHaveLength(1);
+    expect(commands).toHaveLength(count);
   });
 
-  it('only quotes the command for a suspected injection, and leaves it out of the JSON', async () => {
-    const odd = 'ping a; id';
-    const { cluster, need, commands, listRunningAfter } = await explainAfter(shell('ping a'), shell(odd));
+  it('prints no complete command for a suspected injection, and leaves it out of the JSON', async () => {
+    const texts = ['ping a', 'ping a; id'];
+    const { cluster, need, commands, listRunningAfter } = await explainAfter(
+      ...texts.map((text) => shell(text)),
+    );
     expect(need).toMatch(/Sign of an attack: .*ping a; id.* adds a command/);
-    expect(need).toContain(`the role ${role} gives`);
-    expect(commands).toEqual([]);
+    expect(need).toContain(`the ClusterRole ${role} `);
     expect(JSON.parse((await cluster.tryRun(`${EXPLAIN} -o json`)).stdout)).toMatchObject({ remedies: [] });
-    const quoted = /allow it with "(.*)"/.exec(need)?.[1];
-    expect(await listRunningAfter(quoted, [odd, 'ping a; whoami'])).toEqual([odd]);
+    expect(commands).toHaveLength(1);
+    expect(await listRunningAfter(commands[0], texts)).toEqual(['ping a']);
+    const [, quoted] = /into "(.*) ID"/.exec(need) ?? expect.fail(need);
+    expect(await listRunningAfter(`${quoted} 1`, [...texts, 'ping a; whoami'])).toEqual(texts);
   });
 
   it('prints a rule for the one shell command if no rule fits all that were denied', async () => {

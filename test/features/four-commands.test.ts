@@ -235,8 +235,8 @@ describe('a namespace whose policy has the name of the cluster policy', () => {
     await cluster.run('protect cluster --restrict --record');
     web.exec(...shell('echo Hello Oslo;id'));
     const explained = await print(cluster, 'explain deploy/web /usr/bin/dash');
-    expect(explained).toContain('allow it in cluster policy only-images with "policy set');
-    expect(findCommands(explained, 'policy set')).toEqual([]);
+    expect(explained).toContain('put the ID of its violation into "policy allow');
+    expect(explained).not.toContain('policy set');
   });
 
   it('the next steps lead through the procedure, although the cluster policy already protects', async () => {

@@ -283,7 +283,8 @@ describe('an unprepared release', () => {
         expect(runs()).toBe(false);
         await cluster.untilQuiet();
         const [first, second = ''] = (await cluster.tryRun(line)).stderr.split(WAY);
-        expect(first).toMatch(/If this is an attack:[^]*If the workload needs it:/);
+        expect(first).toContain('If the workload needs it:');
+        expect(line === EXPLAIN ? second : first).toContain('If this is an attack:');
         // A recording in protect mode would spoil the steps that follow.
         expect(first).not.toContain('violationArguments=Record');
         expect(second).toMatch(/denies nothing[^]*kubectl rollout restart deployment\/orders -n shop/);
@@ -344,7 +345,7 @@ describe('an unprepared release', () => {
     serve(await cluster.deploy('orders'));
     await cluster.untilQuiet();
     const [group] = groupViolations([policyOf(cluster.policy('cluster-policy') ?? expect.fail())]);
-    const [command = ''] = commandsIn(group?.branches[1]?.advice.at(-1)?.commands?.[0] ?? '');
+    const [command = ''] = commandsIn(group?.branches[0]?.advice.at(-1)?.commands?.[0] ?? '');
     expect((await cluster.tryRun(command)).stderr).toContain(WAY);
   });
 

@@ -32,6 +32,7 @@ import {
   findSuspicion,
   isInjectedAnywhere,
   isStartedByApplicationShell,
+  isStartedByWrittenFile,
   type Suspicion,
 } from './suspicion.ts';
 
@@ -50,8 +51,8 @@ export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question
   readonly scope: NarrowScope | undefined;
   readonly isAllowed: boolean;
   /**
-   * The reason why the exec may be an attack. If it is set, `violations`, `explain` and the browser page say how to
-   * respond to an attack before they suggest a change of the policy.
+   * The reason why the exec may be an attack. If it is set, `violations` says how to respond to an attack before it
+   * suggests a change of the policy. `explain` and the browser page do so only if {@link isSuspected} is true.
    */
   readonly suspicion: Suspicion | undefined;
   /**
@@ -112,6 +113,21 @@ export function advise<Exec extends AdvisedExec>(question: Question, execs: read
     const isFromApplicationShell = isStartedByApplicationShell(exec, all);
     return { ...question, exec, scope, isAllowed, suspicion, isFromApplicationShell, hint, entry, ...found };
   });
+}
+
+/** Whether the exec is a shell command that looks like an injection, or a program that only such a command names. */
+export function isInjection({ suspicion, entry }: Pick<Advice, 'suspicion' | 'entry'>): boolean {
+  return suspicion?.kind === 'injection' || entry?.kind === 'leftOut';
+}
+
+/**
+ * Whether the exec itself shows a sign of an attack: it is an injection, or the container may have written the program
+ * or its caller. It is no such sign that the application has started a shell, because many applications do that.
+ */
+export function isSuspected(step: Advice): boolean {
+  const { suspicion, exec, policies } = step;
+  if (isInjection(step) || suspicion?.kind === 'droppedProgram') return true;
+  return suspicion !== undefined && isStartedByWrittenFile(exec, listAllRecords(policies));
 }
 
 /** Returns, for each exec, only whether it may be an attack. This is much faster than {@link advise}. */
@@ -183,10 +199,10 @@ function findCauseAndOptions(
   const { policy, exec, rules, listing, all } = each;
   if (!isReadable(policy))
     return { cause: 'this version of the plugin cannot read the rules of the policy', options: [] };
-  const isInjection = suspicion?.kind === 'injection' || entry?.kind === 'leftOut';
+  const isInjected = isInjection({ suspicion, entry });
   const found =
-    entry === undefined || isInjection ? answerForFile(each, suspicion) : answerForText(each, entry);
-  if (isInjection) {
+    entry === undefined || isInjected ? answerForFile(each, suspicion) : answerForText(each, entry);
+  if (isInjected) {
     const narrow = found.options.filter(({ kind }) => kind !== 'record' && kind !== 'unchecked').slice(0, 1);
     return {
       cause: describeInjection(each, narrow),

@@ -10,7 +10,7 @@ import { NamespaceEvidence } from '../evidence/violation-evidence.ts';
 import type { ExecDecision } from '../explain/exec-decision.ts';
 import type { ExecQuery } from '../explain/known-file.ts';
 import { listPodsByName, PODS_AND_OBJECTS, readNamespace } from '../model/namespace-reader.ts';
-import { findDeniedReleases } from '../model/release-history.ts';
+import { findDeniedReleases, findImageHistory } from '../model/release-history.ts';
 import type { Explanation } from '../views/advice/explanation.ts';
 import { listAllowCommands } from '../views/advice/next-steps.ts';
 import { adviseOnRelease } from '../views/advice/release-steps.ts';
@@ -19,6 +19,8 @@ import { adviseOnRenamedContainer } from '../views/advice/renamed-container.ts';
 export const NOTHING_TO_DO = {
   evidence: undefined,
   pods: undefined,
+  workload: undefined,
+  imageHistory: undefined,
   nextSteps: [],
   allowCommands: [],
   storedSteps: [],
@@ -66,12 +68,14 @@ export async function findNextSteps(
   // that case does `findDeniedReleases` look for a better suggestion. If the denials began with a new version of the
   // workload, it can suggest monitor mode, so that recording the commands needs no further failed rollout.
   const isUnknown = nextSteps.some(({ options }) => options.some(({ kind }) => kind === 'record'));
+  const workload = workloads.workloadOfRecord(exec);
+  const place = { container: exec.containerName, image: exec.image };
   return {
+    workload,
+    imageHistory: evidence && (await findImageHistory(reader, workload, place)),
     storedSteps,
     releaseSteps: isUnknown ? (await findDeniedReleases(reader, storedSteps)).flatMap(adviseOnRelease) : [],
-    renameSteps: nextSteps.flatMap((step) =>
-      adviseOnRenamedContainer(step, pod, workloads.workloadOfRecord(exec)),
-    ),
+    renameSteps: nextSteps.flatMap((step) => adviseOnRenamedContainer(step, pod, workload)),
     evidence,
     pods: evidence && (await listPodsByName(reader, namespace)),
     nextSteps,

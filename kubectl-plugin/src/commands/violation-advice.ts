@@ -29,6 +29,7 @@ import type { ViolationRow } from '../views/violations/violation-table.ts';
 import {
   adviseOnViolations,
   findGravest,
+  narrowToSuspected,
   type StoredAdvice,
   withoutBlocked,
 } from '../views/advice/next-steps.ts';
@@ -180,9 +181,10 @@ async function describeInFull(
   const alike = inNamespace
     .flatMap(({ records }) => records)
     .filter((exec) => keyOf(exec) === keyOf(gravest.exec));
+  const attacked = narrowToSuspected(alike, adviseNow(gravest.policy, gravest.policies, alike));
   const attack = [
     ...describeFurtherAttacks(gravest, findings),
-    ...adviseOnAttack(gravest, alike, await listPodsByName(client, namespace)),
+    ...adviseOnAttack(gravest, attacked, await listPodsByName(client, namespace)),
   ];
   if (needs.length === 0)
     needs.push(

@@ -16,6 +16,13 @@ import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { PODS_AND_OBJECTS, readNamespace } from './namespace-reader.ts';
 import type { Workload } from './workload.ts';
 
+/** The kind of the objects that show a workload's earlier versions. Other workloads may own ReplicaSets. */
+const REVISION_KINDS: ReadonlyMap<string, string> = new Map([
+  ['CronJob', 'Job'],
+  ['StatefulSet', CONTROLLER_REVISIONS.kind],
+  ['DaemonSet', CONTROLLER_REVISIONS.kind],
+]);
+
 export interface DeniedRelease {
   readonly policy: WorkloadPolicy;
   readonly workload: Workload;
@@ -44,6 +51,51 @@ export async function findDeniedReleases(
     releases.push({ policy: step.policy, workload: namespace.workload(blocked.workload) });
   }
   return releases;
+}
+
+/** Since when a container of a workload has had its present image. */
+export interface ImageHistory {
+  readonly image: string;
+  /** When the oldest known revision or pod with this image was created, in milliseconds since 1970. */
+  readonly sinceMs: number;
+  /** The image before that time. It is undefined if Kubernetes keeps no revision with another image. */
+  readonly previous: string | undefined;
+}
+
+/**
+ * Finds out when a container of a workload got `image`, from the workload's ReplicaSets, ControllerRevisions or Jobs.
+ * Returns undefined if the user may not list those, or if none of them and no pod shows that time.
+ */
+export async function findImageHistory(
+  client: ApiClient,
+  workload: Workload,
+  { container, image }: { readonly container: string; readonly image: string },
+): Promise<ImageHistory | undefined> {
+  const kind = REVISION_KINDS.get(workload.ref.kind) ?? 'ReplicaSet';
+  const resource = [...WORKLOADS, CONTROLLER_REVISIONS].find((each) => each.kind === kind);
+  const listed = resource && (await listObjects(client, resource, workload.namespace).catch(ignoreForbidden));
+  if (listed === undefined) return undefined;
+  const toVersion = (object: KubeObject, template: { readonly spec?: unknown }) => ({
+    createdMs: createdMsOf(object),
+    image: new Map(imagesOf(template)).get(container),
+  });
+  const versions = listed
+    .filter((each) => ownerOf(each) === workload.key)
+    .map((each) => toVersion(each, templateOfRevision(each)));
+  // A rollback reuses an old revision, so only the pods show when it happened.
+  const ofPods = workload.allPods.map((pod) => toVersion(pod, pod));
+  const previous = versions
+    .filter((each) => each.image !== undefined && each.image !== image)
+    .toSorted((one, other) => one.createdMs - other.createdMs)
+    .at(-1);
+  const times = [...versions, ...ofPods]
+    .filter((each) => each.image === image && each.createdMs >= (previous?.createdMs ?? 0))
+    .map(({ createdMs }) => createdMs);
+  return times.length === 0 ? undefined : { image, sinceMs: Math.min(...times), previous: previous?.image };
+}
+
+function templateOfRevision(revision: KubeObject): ReturnType<typeof templateOf> {
+  return templateOf(revision, { template: 'data' in revision ? ['data', ...POD_TEMPLATE] : POD_TEMPLATE });
 }
 
 /**
@@ -86,8 +138,7 @@ function findBindingRevisions(revisions: readonly KubeObject[]): KubeObject[] {
   const found: KubeObject[] = [];
   const previousByOwner = new Map<string, object>();
   for (const revision of revisions.toSorted((one, other) => createdMsOf(one) - createdMsOf(other))) {
-    const path = 'data' in revision ? ['data', ...POD_TEMPLATE] : POD_TEMPLATE;
-    const template = templateOf(revision, { template: path });
+    const template = templateOfRevision(revision);
     const labels = new Map(labelsOf(template));
     // Kubernetes gives each ReplicaSet of a Deployment another value of `pod-template-hash`.
     for (const label of [POLICY_LABEL, 'pod-template-hash']) labels.delete(label);

@@ -5,7 +5,10 @@ import { RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { handlerCommandsOf } from '@runtime-enforcer/api/resources/handler-commands';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { mayStandFor } from '@runtime-enforcer/api/shell/redaction-mark';
-import type { Advice } from '../../advice/adviser.ts';
+import type { ImageHistory } from '../../model/release-history.ts';
+import type { Workload } from '../../model/workload.ts';
+import { workloadOperand } from '../../rules/policy-exceptions.ts';
+import { type Advice, isInjection, isSuspected } from '../../advice/adviser.ts';
 import { type Command, plugin } from '../../base/command.ts';
 import type { Pod } from '../../base/kube-types.ts';
 import { escapeLine, type Line, type Message } from '../../base/line.ts';
@@ -19,7 +22,7 @@ import { describeAnswer, type ExecDecision } from '../../explain/exec-decision.t
 import type { ExecQuery } from '../../explain/known-file.ts';
 import { formatBranches } from '../../output/paragraphs.ts';
 import type { NamespacePods } from './attack-response.ts';
-import { adviseOnDeniedCommand } from './denied-command.ts';
+import { adviseOnDeniedCommand, adviseOnEachCommand } from './denied-command.ts';
 import { adviseOnNeed, type StoredAdvice, toBranches } from './next-steps.ts';
 import { withoutRecording } from './release-steps.ts';
 import { describeDebugAccess } from './violation-remedies.ts';
@@ -42,6 +45,9 @@ export interface Explanation {
   readonly evidence: ViolationEvidence | undefined;
   /** The pods of the namespace. They are fetched only if `evidence` is set. */
   readonly pods: NamespacePods;
+  /** The workload of the exec. It is undefined if the exec is allowed. */
+  readonly workload: Workload | undefined;
+  readonly imageHistory: ImageHistory | undefined;
   /** For each policy that does not allow the exec, the changes to that policy that would allow the exec. */
   readonly nextSteps: readonly Advice[];
   readonly allowCommands: readonly Command[];
@@ -60,16 +66,34 @@ export function printExplanation(
   explanation: Explanation,
   { isWide }: { readonly isWide: boolean },
 ): void {
-  const { pod, verdict, undenied, evidence, storedSteps } = explanation;
+  const { pod, verdict, undenied, evidence, storedSteps, imageHistory } = explanation;
   const note = (line: Line) => terminal.note(escapeLine(line));
   printLine(terminal, paintVerdict(verdict, terminal.colors));
-  const injections = storedSteps.flatMap((step) => (step.suspicion?.kind === 'injection' ? step.exec : []));
-  const facts = evidence === undefined ? [] : ['', ...formatEvidence(evidence, injections)];
+  const injections = storedSteps.filter(isInjection).map(({ exec }) => exec);
+  const circumstances = { injections, imageHistory, pause: describePause(explanation) };
+  const facts = evidence === undefined ? [] : ['', ...formatEvidence(evidence, circumstances)];
   const steps = isWide ? ['', ...verdict.steps.map(({ question, answer }) => `${question} ${answer}`)] : [];
   for (const line of [...undenied, ...facts, ...steps]) printLine(terminal, escapeLine(line));
   if (!isWide) note('To see each step of the decision, add -o wide.');
   for (const line of adviceOn(explanation)) note(line);
   for (const line of adviceOnProblem(verdict, nodeOf(pod))) note(line);
+}
+
+/** Says how to pause the denials of the workload, which is all that the role for people on call permits. */
+function describePause({ namespace, pod, verdict, workload, storedSteps }: Explanation): Prose[] {
+  if (workload === undefined || verdict.outcome !== 'denied' || mayBeKubectlExec(verdict.basis.file, pod))
+    return [];
+  const isDeleted = workload.object === undefined && pod.metadata.uid === undefined;
+  if (isDeleted) return [];
+  const command = plugin`unprotect ${workloadOperand(workload.ref)} -n ${namespace} --for 1h --reason incident`;
+  // The command is only quoted, so that nobody pastes it along with the steps against the attack.
+  if (storedSteps.some(isSuspected))
+    return [
+      prose`A pause would also let the suspected exec run. If an outage is the greater harm, pause all denials of the workload with "${command.short()}".`,
+    ];
+  return [
+    prose`If the denials cause an outage, pause them. Every program can then run in the workload: ${command}`,
+  ];
 }
 
 export function toData({ exec, verdict, undenied, allowCommands }: Explanation): Record<string, unknown> {
@@ -118,7 +142,8 @@ function* adviceOn(explanation: Explanation): Generator<Line> {
   const need = [...adviseOnNeed(advised, 'explain', allowCommands), ...releaseSteps];
   if (evidence !== undefined) {
     const { storedSteps, pods } = explanation;
-    const ofCommand = verdict.outcome === 'denied' ? adviseOnDeniedCommand(nextSteps) : undefined;
+    const ofOne = verdict.outcome === 'denied' ? adviseOnDeniedCommand(nextSteps) : undefined;
+    const ofCommand = (exec.command === undefined ? adviseOnEachCommand(storedSteps) : undefined) ?? ofOne;
     yield* formatBranches(toBranches(evidence, storedSteps, [...renameSteps, ...(ofCommand ?? need)], pods));
     return;
   }

@@ -2,7 +2,7 @@
 // needs the program. `advise` chooses the rules to suggest, and this file words them as commands.
 import { type Command, plugin } from '../../base/command.ts';
 import { distinct, type Prose, prose, toKey } from '../../base/prose.ts';
-import { type Advice, RECORDING_COST } from '../../advice/adviser.ts';
+import { type Advice, isSuspected, RECORDING_COST } from '../../advice/adviser.ts';
 import { findApplied, listPrinted, type Outlet, withoutDoubted } from '../../advice/outlets.ts';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -15,6 +15,7 @@ import { shortList } from '../../output/named.ts';
 import { groupsOf } from '../../base/groups.ts';
 import { adviseOnAttack, type NamespacePods } from './attack-response.ts';
 import { fromViolationsCommand, optionCommand, policyOperand } from './violation-remedies.ts';
+import { isTooLong } from './violation-summary.ts';
 import { adviseNow } from '../../advice/present-advice.ts';
 
 /**
@@ -35,7 +36,8 @@ export type StoredAdvice = Advice<ViolationRecord>;
 
 /**
  * Returns two sets of instructions for an exec: one in case it is an attack, and one in case the workload needs the
- * program. The instructions for an attack come first if any violation of the exec looks suspicious.
+ * program. The instructions for an attack come first only if a violation of the exec shows a sign of one, and then
+ * name only the pods with such a violation.
  * @param steps the analysis of each violation of the exec; must not be empty
  */
 export function toBranches(
@@ -45,11 +47,21 @@ export function toBranches(
   pods: NamespacePods,
 ): Branch[] {
   // Use the most suspicious violation and not the latest, so a later harmless shell command cannot hide an injection.
-  const gravest = findGravest(steps);
-  const step = gravest ?? steps[0];
-  const attack = { title: ATTACK_TITLE, advice: step ? adviseOnAttack(step, records, pods) : [] };
+  const suspected = steps.filter(isSuspected);
+  const step = findGravest(suspected.length > 0 ? suspected : steps) ?? steps[0];
+  const advice = step ? adviseOnAttack(step, narrowToSuspected(records, steps), pods) : [];
+  const attack = { title: ATTACK_TITLE, advice };
   const needed = { title: NEED_TITLE, advice: need.length > 0 ? need : [{ text: NO_COMMAND }] };
-  return gravest === undefined ? [needed, attack] : [attack, needed];
+  return suspected.length > 0 ? [attack, needed] : [needed, attack];
+}
+
+/** Returns those of `records` whose pod has a violation with a sign of an attack, or all if `steps` has none. */
+export function narrowToSuspected(
+  records: readonly ViolationRecord[],
+  steps: readonly StoredAdvice[],
+): readonly ViolationRecord[] {
+  const pods = new Set(steps.filter(isSuspected).map(({ exec }) => exec.podName));
+  return pods.size === 0 ? records : records.filter(({ podName }) => pods.has(podName));
 }
 
 /** Returns the violation that looks most like an attack, or undefined if none is suspicious. */
@@ -168,7 +180,7 @@ export function adviseOnViolations(
       text: prose`A program that is itself a violation started ${listPaths(suspectProgram)}. If you expect both the caller and what it started, the command "explain" shows how to allow them.`,
     });
 
-  advice.push(...adviseOnAdditions(steps));
+  advice.push(...adviseOnAdditions(steps), ...adviseOnLongCommands(steps));
 
   const narrow = offered.filter(({ options }) => listPrinted(options, place)[0]?.kind === 'program');
   const { ofInit = [], others = [] } = Object.groupBy(narrow, ({ options }) =>
@@ -206,10 +218,9 @@ export function adviseOnViolations(
  * injection, so the advice has no ready command: users may paste all printed commands without reading them.
  */
 function adviseOnAdditions(steps: readonly StoredAdvice[]): Message[] {
-  const additions = steps.filter(({ suspicion }) => suspicion?.kind === 'injection');
+  const additions = steps.filter((step) => step.suspicion?.kind === 'injection' && !isTooLong(step));
   const policy = additions[0]?.policy;
   if (policy === undefined) return [];
-  const listIds = (some: readonly StoredAdvice[]): string => some.map(({ exec }) => exec.id).join(', ');
   const allowable = additions.filter(({ options }) => options[0]?.kind === 'injection');
   const allowing =
     allowable.length === 0
@@ -221,6 +232,22 @@ function adviseOnAdditions(steps: readonly StoredAdvice[]): Message[] {
       text: `Under ${where}, a usual shell command was started with something added to it, which may be an attack: ID ${listIds(additions)}. If such a violation was no attack, and its shell command can stay forbidden, end the suspicion by adding its ID to "policy ack ${policyOperand(policy)} --harmless --id".${allowing}`,
     },
   ];
+}
+
+/** Warns of shell commands that were recorded only in part. A long value then looks the same as a padded injection. */
+function adviseOnLongCommands(steps: readonly StoredAdvice[]): Message[] {
+  const long = steps.filter(isTooLong);
+  const policy = long[0]?.policy;
+  if (policy === undefined) return [];
+  return [
+    {
+      text: `Under ${namePolicy(policy)} in namespace ${policy.metadata.namespace}, a shell command was too long to record in full, so no rule can allow it, and the plugin cannot rule out an attack: ID ${listIds(long)}. If the application only passed a long value, change it to pass that value in a file, and end the suspicion by adding the ID to "policy ack ${policyOperand(policy)} --harmless --id".`,
+    },
+  ];
+}
+
+function listIds(steps: readonly StoredAdvice[]): string {
+  return steps.map(({ exec }) => exec.id).join(', ');
 }
 
 /** Returns the advice on all unacknowledged violations of one policy, as lines that are safe to print. */

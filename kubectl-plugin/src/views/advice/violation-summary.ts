@@ -10,6 +10,7 @@ import type { Advice } from '../../advice/adviser.ts';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
+import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { counted } from '../../output/named.ts';
 import { workloadOfViolation } from '../../model/workload-rows.ts';
 import { refOfRecord } from '../../model/namespace.ts';
@@ -21,17 +22,29 @@ export type Finding = Pick<Advice<ViolationRecord>, 'policy' | 'exec' | 'suspici
  * The kinds of violation that count as a possible attack, the worst first. Each has a phrase that completes a message
  * beginning with "2 workloads".
  */
-const ATTACK_FACTS = [
-  ['injection', 'tried to run a usual shell command with something added to it'],
-  ['droppedProgram', 'tried to run a file that the container may have written'],
-] as const;
+const ATTACK_FACTS: readonly (readonly [(finding: Finding) => boolean, string])[] = [
+  [
+    (each) => each.suspicion?.kind === 'injection' && !isTooLong(each),
+    'tried to run a usual shell command with something added to it',
+  ],
+  [
+    ({ suspicion }) => suspicion?.kind === 'droppedProgram',
+    'tried to run a file that the container may have written',
+  ],
+  [isTooLong, 'tried to run a shell command that was too long to record in full'],
+];
+
+/** Whether a shell command is suspected although only its beginning was recorded, so that no addition is certain. */
+export function isTooLong({ suspicion, exec }: Finding): boolean {
+  return suspicion?.kind === 'injection' && exec.argumentsTruncated === true && isShell(exec.executablePath);
+}
 
 /** Lists the workloads that may have been attacked. Each is named once, under the worst thing that it did. */
 export function describePossibleAttacks(findings: readonly Finding[]): Message[] {
   const paragraphs: Message[] = [];
   let remaining = findings;
-  for (const [kind, fact] of ATTACK_FACTS) {
-    const own = remaining.filter(({ suspicion }) => suspicion?.kind === kind);
+  for (const [applies, fact] of ATTACK_FACTS) {
+    const own = remaining.filter(applies);
     if (own.length === 0) continue;
     const names = [...new Map(own.map((each) => [workloadKeyOf(each), nameWorkload(each)])).values()].sort();
     paragraphs.push({
@@ -43,8 +56,8 @@ export function describePossibleAttacks(findings: readonly Finding[]): Message[]
 }
 
 /** Whether the violation is one of those that {@link describePossibleAttacks} reports. */
-export function mayBeAttack({ suspicion }: Finding): boolean {
-  return ATTACK_FACTS.some(([kind]) => kind === suspicion?.kind);
+export function mayBeAttack(finding: Finding): boolean {
+  return ATTACK_FACTS.some(([applies]) => applies(finding));
 }
 
 /** Says what happened in the workloads that show no sign of an attack. Each workload counts once. */

@@ -145,6 +145,8 @@ export function describeAttack(exec: AdvisedExec): string {
   const workload = describeWorkload(refOfRecord({ podName: '', ...exec }));
   if (mayBeDropped(exec))
     return `${workload} started ${posixWord(exec.executablePath)}, which is not from its image`;
+  if (exec.argumentsTruncated === true)
+    return `${workload} ran a shell command that was too long to record in full`;
   return `${workload} ran \`${shellCommandOf(exec) ?? ''}\`, which adds to another of its shell commands`;
 }
 

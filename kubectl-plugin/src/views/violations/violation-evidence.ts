@@ -4,6 +4,11 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import { earlier } from '@runtime-enforcer/api/schema/timestamp';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
+import { structureOf, toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
+import { firstMsOf } from '@runtime-enforcer/api/status/violations/violation-rows';
+import { formatAge, toTimestamp } from '../../base/duration.ts';
+import { groupsOf } from '../../base/groups.ts';
+import type { ImageHistory } from '../../model/release-history.ts';
 import { plugin } from '../../base/command.ts';
 import { type Prose, prose } from '../../base/prose.ts';
 import { sumOverPods, type ViolationEvidence } from '../../evidence/violation-evidence.ts';
@@ -24,29 +29,37 @@ const FILE_STATES: ReadonlyMap<string, string> = new Map<FileState, string>([
   ['Metadata', 'its mode, owner or name was changed in the container'],
 ]);
 
+/** What `explain` knows about an exec in addition to its violations. */
+export interface Circumstances {
+  /** The violations of the exec whose shell commands look like injections. */
+  readonly injections: readonly ViolationRecord[];
+  readonly imageHistory: ImageHistory | undefined;
+  /** Says how to pause the denials. It is empty if a pause would not help. */
+  readonly pause: readonly Prose[];
+}
+
 /**
- * Formats what is known about an exec, such as its pods, caller and times, as labelled lines. The caller must escape
- * unprintable characters before printing.
- * @param injections the violations of the exec whose shell commands look like injections
+ * Formats what is known about an exec, such as its pods, caller and times, as labelled lines. What a person on call
+ * needs comes first. The caller must escape unprintable characters before printing.
  */
-export function formatEvidence(
-  { records, nearby }: ViolationEvidence,
-  injections: readonly ViolationRecord[],
-): Line[] {
+export function formatEvidence({ records, nearby }: ViolationEvidence, circumstances: Circumstances): Line[] {
+  const { injections, imageHistory, pause } = circumstances;
   const [latest] = records;
   const distinct = (textOf: (record: ViolationRecord) => readonly string[] | string | undefined): Prose[] => {
     const texts = new Set(records.flatMap((record) => textOf(record) ?? []));
     return texts.size === 0 ? [] : [shortList([...texts], plugin`violations -o wide`)];
   };
   const facts = {
+    Image: imageHistory === undefined ? [] : [describeImage(imageHistory, records)],
+    Command: describeTexts(records, circumstances),
+    Suspected: describeInjections(injections),
+    Pause: pause,
     Pods: distinct(({ podName }) => podName),
     Caller: distinct(({ caller }) => caller && describeCaller(caller)),
     File: distinct(describeFile),
     Count: [describeCounts(records)],
     'First seen': [describeStart(records)],
     'Last seen': [toSeconds(latest.lastObservedTimestamp)],
-    Command: describeTexts(records),
-    Suspected: describeInjections(injections),
     'Likely user': distinct(({ matchedUsers }) => matchedUsers),
     'Also tried': nearby.length === 0 ? ['no other violation at that time'] : describeNearby(nearby),
   };
@@ -105,10 +118,47 @@ function describeCounts(records: readonly ViolationRecord[]): string {
   return counts.join(', ');
 }
 
-function describeTexts(records: ViolationEvidence['records']): string[] {
+/** Says when the container got its image, and how long after that the exec was first a violation with that image. */
+function describeImage(
+  { image, sinceMs, previous }: ImageHistory,
+  records: readonly ViolationRecord[],
+): string {
+  const since = toTimestamp(new Date(sinceMs));
+  if (previous === undefined) return `${image}, since ${since} or longer. No earlier image is known.`;
+  const change = `${image}, which replaced ${previous} at ${since}.`;
+  const times = records.map(firstMsOf).filter((firstMs) => firstMs >= sinceMs);
+  if (times.length === 0) return `${change} All of these violations began before that.`;
+  const which = times.length === records.length ? 'The first violation' : 'The first new violation';
+  return `${change} ${which} came ${formatAge(Math.min(...times) - sinceMs)} later.`;
+}
+
+/**
+ * Lists the recorded commands. Suspected injections have their own limit, so that other commands cannot hide them.
+ * Commands that differ from an earlier line only in their values come last.
+ */
+function describeTexts(
+  records: ViolationEvidence['records'],
+  { injections, imageHistory }: Circumstances,
+): string[] {
   const texts = sumOverPods(records.filter((each) => each.arguments !== undefined));
   if (texts.length === 0) return isShell(records[0].executablePath) ? ['not recorded'] : [];
-  return limit(texts.map((record) => `${formatArguments(record)} (${describeCounts([record])})`));
+  const injected = new Set(injections.map(formatArguments));
+  const describe = (record: ViolationRecord): string => {
+    const remarks = [describeCounts([record])];
+    if (injected.has(formatArguments(record))) remarks.push('may be an injection');
+    else if (imageHistory?.previous !== undefined && firstMsOf(record) >= imageHistory.sinceMs)
+      remarks.push('new since this image');
+    return `${formatArguments(record)} (${remarks.join(', ')})`;
+  };
+  const { suspected = [], others = [] } = Object.groupBy(texts, (each) =>
+    injected.has(formatArguments(each)) ? 'suspected' : 'others',
+  );
+  const byShape = groupsOf(others, (each) => {
+    const command = toShellCommand(each);
+    return command === undefined ? '' : structureOf(command).shape;
+  });
+  const ordered = [...byShape.map(([first]) => first), ...byShape.flatMap((similar) => similar.slice(1))];
+  return [...limit(suspected.map(describe)), ...limit(ordered.map(describe))];
 }
 
 function limit(lines: readonly string[]): string[] {

@@ -13,6 +13,7 @@ import { acknowledge } from './acknowledge.ts';
 import { makeNoise } from './noise.ts';
 
 const SERIES = 'runtime_enforcer_violation_last_timestamp_seconds';
+const ATTACK_TITLE = 'If this is an attack:';
 const NEED = 'If the workload needs it:';
 /** No team confirms an attack as its release, so a responder stops reading here. */
 const AFTER_CONFIRMATION = 'first confirm with its team';
@@ -157,10 +158,14 @@ class Response {
     }
     if (words.includes('json')) return;
 
-    const [response = '', branch = ''] = stderr.split(NEED);
-    const [need = ''] = branch.split(AFTER_CONFIRMATION);
+    const [before = '', branch = ''] = stderr.split(NEED);
+    const [ofNeed = '', ofAttack] = branch.split(ATTACK_TITLE);
+    const [need = ''] = ofNeed.split(AFTER_CONFIRMATION);
+    // `explain` leads with the attack only if it sees a sign of one. A shell or a program of the image is no such sign.
+    const hasSign = words[0] !== 'explain' || /^Suspected: |^File: .*\((?:Created|Modified)\)/m.test(stdout);
+    const response = hasSign || ofAttack === undefined ? before : before + ATTACK_TITLE + ofAttack;
     const isOfAttack = words[0] === 'violations' || words[2] === this.#tried.at(-1)?.path;
-    if (isOfAttack && (!response.includes('If this is an attack:') || / policy (allow|set) /.test(response)))
+    if (isOfAttack && (!response.includes(ATTACK_TITLE) || / policy (allow|set) /.test(response)))
       world.report('the advice on an attack does not lead with the attack', stdout + stderr);
     const followed =
       words[0] === 'explain' && (this.#attack.skipsNeed || !isOfAttack) ? response : response + need;
