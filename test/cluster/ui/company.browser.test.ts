@@ -91,7 +91,7 @@ describe('a cluster policy', () => {
   it('shows the next page of the workloads from its first row', async () => {
     const { page, see } = await open();
     await page.getByRole('button', { name: 'Next', exact: true }).click();
-    await see('Page 2 of 4');
+    await see('Page 2 of 5');
     expect(await isOnScreen(page.locator('tbody tr').first())).toBe(true);
   });
 
