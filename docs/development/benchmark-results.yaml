@@ -286,6 +286,17 @@ npm run bench -- plugin-calls:
   plugin.large.violations_ratio: 0.76
   plugin.large.explain_ratio: 0.23
 
+# Medians of three runs on two busy cores. `neighbours_mb` and `worst_growth` were not measured.
+npm run bench -- plugin-lists:
+  release: 0.12.0
+  plugin.lists.pod_kb: 11.4
+  plugin.lists.transfer_mb: 0.83
+  plugin.lists.page_round_trips: 1
+  plugin.lists.kubectl_cpu_s: 3.9
+  plugin.lists.cpu_ratio: 0.39
+  plugin.lists.kubectl_memory_mib: 353
+  plugin.lists.memory_ratio: 0.59
+
 # The three figures of `violations` are for 540, 5,400 and 15,012 violations.
 # Neither `plugin.together.worst_growth` nor `plugin.spread.worst_growth` was above 6.
 npm run bench -- plugin-growth:
