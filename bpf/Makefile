@@ -7,7 +7,8 @@ STRIP ?= llvm-strip
 BUILD ?= build
 # No __TARGET_ARCH_*: the object runs on every architecture, whichever host built it. With __TARGET_ARCH_arm64,
 # bpf_tracing.h also defines a type of kernel_types.h.
-CFLAGS := -O2 -g -Wall -Wextra -Werror -Wno-unused-parameter -target bpf -mcpu=v3 \
+# gnu2x is C23 under the only name that clang 14 knows.
+CFLAGS := -std=gnu2x -O2 -g -Wall -Wextra -Werror -Wno-unused-parameter -target bpf -mcpu=v3 \
 	-I/usr/include/$(shell uname -m)-linux-gnu -fdebug-compilation-dir=.
 HEADERS := $(wildcard *.h)
 

@@ -9,20 +9,34 @@
 #define EACCES 13
 #define ALLOW 0
 
+static __always_inline bool are_digits(char first, char second)
+{
+	return first >= '0' && first <= '9' && second >= '0' && second <= '9';
+}
+
 /*
- * Whether the calling program's file is named "node" or "nodejs". When an exec fails with EPERM, Node.js
- * throws an exception that usually ends a server, whereas it passes EACCES to the callback of the call.
+ * Whether the calling program's file is named "node" or "nodejs", or has a version as in "node22" (SUSE) or
+ * "node-22" (Fedora, Amazon Linux). When an exec fails with EPERM, Node.js throws an exception that usually
+ * ends a server, whereas it passes EACCES to the callback of the call.
  */
 __attribute__((noinline)) int is_called_by_node(void)
 {
 	struct task_struct *task = (void *)bpf_get_current_task();
 	char name[8] = {};
 
-	bpf_probe_read_kernel_str(name, sizeof(name),
-				  BPF_CORE_READ(task, mm, exe_file, f_path.dentry, d_name.name));
+	/*
+	 * Reading a string would cut a longer name to "node-22", and old kernels have no stack left for a
+	 * larger buffer. The kernel reserves more than 8 bytes for even the shortest name.
+	 */
+	bpf_probe_read_kernel(name, sizeof(name),
+			      BPF_CORE_READ(task, mm, exe_file, f_path.dentry, d_name.name));
 	if (name[0] != 'n' || name[1] != 'o' || name[2] != 'd' || name[3] != 'e')
 		return false;
-	return !name[4] || (name[4] == 'j' && name[5] == 's' && !name[6]);
+	if (!name[4])
+		return true;
+	if (name[4] == '-')
+		return are_digits(name[5], name[6]) && !name[7];
+	return ((name[4] == 'j' && name[5] == 's') || are_digits(name[4], name[5])) && !name[6];
 }
 
 /* The hook's result. Without the barriers, clang computes it, and the verifier cannot prove its range. */

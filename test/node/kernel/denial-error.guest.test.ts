@@ -9,13 +9,17 @@ import { type Kernel, openKernel } from './kernel.ts';
 const NODE = `/opt/node/${basename(process.execPath)}`;
 const FORBIDDEN = '/usr/bin/forbidden';
 /** These are copies of `relay`, which executes its argument and reports the error in its exit code. */
-const NAMED_LIKE_NODE = ['/app/node', '/app/nodejs'];
+const NAMED_LIKE_NODE = ['/app/node', '/app/nodejs', '/app/node22', '/app/node-22'];
 const NAMED_OTHERWISE = [
   '/app/nod',
   '/app/node2',
   '/app/nodej',
   '/app/nodejs2',
   '/app/node-gyp',
+  '/app/node-2',
+  '/app/node-22x',
+  '/app/node22x',
+  '/app/node-go',
   '/node/server',
 ];
 const CALLERS = [...NAMED_LIKE_NODE, ...NAMED_OTHERWISE];
