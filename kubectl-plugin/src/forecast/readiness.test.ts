@@ -12,7 +12,7 @@ import { forecast } from './forecast.ts';
 import { type KnownExec, listKnownExecs } from './known-execs.ts';
 import type { ObservedPod, PodProblem, WorkloadHistory } from '../evidence/observation.ts';
 import { checkReadiness, type ObservedWorkload } from './readiness.ts';
-import { LISTED_KINDS } from '../plans/steps/listed-steps.ts';
+import { LISTED_KINDS } from '../plans/steps/step-wording.ts';
 import { chooseStep } from '../plans/steps/waiting-choice.ts';
 
 // The scenes state what a workload is known to run, instead of deriving that from pod specs and proposals.

@@ -15,6 +15,7 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violations/violation-rows';
 import { leastClosed, leastProtected } from '@runtime-enforcer/api/status/workloads/workload-state';
 import type { Pod } from '../base/kube-types.ts';
+import { statusErrorOf } from '../cluster/objects.ts';
 import { formatNotes, hasNote, type WorkloadNote } from './workload-notes.ts';
 import type { WorkloadPolicyUse, WorkloadRow } from './workload-row.ts';
 import { describeUncheckedStarts, type PodAndState } from './pod-protection.ts';
@@ -34,6 +35,22 @@ export function distinctViolations(policies: readonly WorkloadPolicy[]) {
       return (source.status?.violations ?? []).map((record) => ({ namespace, policy, record, source }));
     }),
   );
+}
+
+/**
+ * Counts the active violations of each workload, by its key. These are the violations that `violations --workload` lists.
+ * The count is null if the status of one of the workload's policies cannot be read.
+ */
+export function countViolations(
+  workloads: readonly WorkloadDetails[],
+  policies: readonly WorkloadPolicy[],
+): ReadonlyMap<string, number | null> {
+  const byKey = Map.groupBy(distinctViolations(policies), ({ record }) => workloadOfViolation(record));
+  const countOf = (workload: WorkloadDetails): number | null =>
+    workload.policies.some((each) => statusErrorOf(each) !== undefined)
+      ? null
+      : (byKey.get(workload.key)?.length ?? 0);
+  return new Map(workloads.map((each) => [each.key, countOf(each)]));
 }
 
 /** Returns the workload that a violation names as `Kind/name`, for display and for grouping. */
