@@ -18,6 +18,7 @@ import { parseAction } from '../../kubectl-plugin/src/ui/server/actions.ts';
 import { runAction } from '../../kubectl-plugin/src/ui/server/run-action.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
+import { readTemplateLines } from '../harness/plugin/update-guide.ts';
 import { MINER, pass, shell, type Start } from './rounds/scene.ts';
 
 const RULES = {
@@ -228,6 +229,32 @@ describe('a policy that denies the shells of one workload', () => {
     expect([web.exec(...TOOL), web.exec(...shell('echo Ordered tea'))]).toEqual(['allowed', 'allowed']);
   });
 
+  it.each([
+    ['Helm', { annotations: { 'meta.helm.sh/release-name': 'shop' } }],
+    ['a hook of Helm', { annotations: { 'helm.sh/hook': 'pre-upgrade' } }],
+    ['Argo CD', { labels: { 'argocd.argoproj.io/instance': 'shop', 'helm.sh/chart': 'shop-1.0.0' } }],
+  ])('gets its changes printed as lines for the template, if %s has rendered it', async (_name, marks) => {
+    const cluster = await startCluster();
+    const spec = {
+      mode: 'monitor',
+      defaultRules: { executables: { ...RULES, allowedShellCommands: ['date'] } },
+    };
+    await cluster.apply({
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      metadata: { name: 'web', ...marks },
+      spec,
+    });
+    const change = ['allowedShellCommands+=echo {{ lookup }}', 'allowedShellCommands-=date'];
+    const printed = await cluster.run(['policy', 'set', 'web', '*', ...change]);
+    expect(readTemplateLines(printed)).toEqual(['- echo {{ "{{" }} lookup }}']);
+    expect(printed).toMatch(/Remove these rules[^]* - date\n/);
+    expect(printed).not.toMatch(/kind:|imageFiles|mode:/);
+    expect(await cluster.run('policy protect web')).toContain(
+      "Set the chart's value for spec.mode to protect.",
+    );
+  });
+
   it('keeps the rules of a debug container away from the application', async () => {
     const { cluster } = await startShop();
     await cluster.run(CREATE);
@@ -291,6 +318,18 @@ describe('a policy that denies the shells of one workload', () => {
     writeFileSync(join(dirname(policy), 'test.json'), JSON.stringify(test));
     expect(await cluster.run(`test ${dirname(policy)}`)).toContain('2 passed, 0 failed');
   });
+});
+
+it('has no next step for a workload that the cluster policy protects, although it has a proposal', async () => {
+  const cluster = await startCluster({ learning: true });
+  (await cluster.deploy('web')).exec('/usr/bin/curl');
+  await cluster.untilQuiet();
+  const list = async (): Promise<unknown> => JSON.parse((await cluster.tryRun('workloads -o json')).stdout);
+  expect(await list()).toMatchObject([
+    { state: 'learning', nextStep: expect.stringMatching(/^pro/) as unknown },
+  ]);
+  await cluster.run('protect cluster --mode protect --yes');
+  expect(await list()).toMatchObject([{ state: 'protected', proposal: 'deploy-web', nextStep: '' }]);
 });
 
 describe('generate workload --deny-shells', () => {

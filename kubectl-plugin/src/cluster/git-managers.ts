@@ -12,6 +12,7 @@ import { recordOf, type Stored } from '../base/kube-types.ts';
 import { indentLine, toVerbatimLines, type Verbatim } from '../base/line.ts';
 import { type Terminal, type Warning, writeNote } from '../base/terminal.ts';
 import { findApplier, isAppliedByTerraform, isOfHelm3 } from './applied-fields.ts';
+import { isFromTemplate, toTemplateLines } from './template-lines.ts';
 import { findBuiltInWorkload, templatePolicy } from './workloads.ts';
 import type { Connection } from './connection.ts';
 
@@ -92,7 +93,7 @@ const POLICY_KINDS: ReadonlySet<string | undefined> = new Set([
 /**
  * Returns a connection that warns when a command changes the spec of an object that is managed from git, for example by
  * Argo CD. For an edited policy, the warning prints the file to commit. If `showsChange` is true, the warning prints a
- * diff instead.
+ * diff instead. For a workload's policy from a Helm chart, it prints lines for the chart's template and no file.
  * The connection learns from GET responses which objects are managed from git. So a command gets the warning only if it
  * reads the object before changing it.
  */
@@ -109,10 +110,13 @@ export function withGitWarnings(
     const fate = describeFate(before, spec === undefined ? 'deleted' : 'changed');
     const warning = `${fate}. The change belongs in git`;
     if (spec === undefined) return { warning: `${warning}.` };
+    const templateLines = isFromTemplate(before) ? await toTemplateLines(before['spec'], spec) : [];
     if (showsChange) {
       const diff = await describeChange(before['spec'], spec);
-      return { warning: `${warning}:`, details: diff.map(indentLine) };
+      return { warning: `${warning}:`, details: [...diff, ...templateLines].map(indentLine) };
     }
+    if (templateLines.length > 0)
+      return { warning: `${fate}. The change belongs in the chart:`, details: templateLines.map(indentLine) };
     if (POLICY_KINDS.has(before.kind) && isKubeObject(response))
       return { warning: `${warning}, so commit this file:`, details: await toFileLines(response) };
     return {
@@ -155,7 +159,9 @@ export function describeCommittedLabel(policy: string): string {
 
 function isFromFile(object: Stored): boolean {
   return (
-    findTool(object) !== undefined || (POLICY_KINDS.has(object.kind) && findApplier(object) !== undefined)
+    findTool(object) !== undefined ||
+    isFromTemplate(object) ||
+    (POLICY_KINDS.has(object.kind) && findApplier(object) !== undefined)
   );
 }
 

@@ -144,7 +144,7 @@ it('shows how far each allow-list has come under a policy for all pods, and omit
     ['NAME', 'STATE', 'NEXT STEP', 'OWN ALLOW-LIST'],
     ['cart', 'protected', 'violations --workload deployment/cart -n shop', 'protect'],
     ['search', 'protected', 'bind deployment/search deploy-search -n shop', 'unbound'],
-    ['web', 'protected', 'proposal review deploy-web -n shop', 'learning'],
+    ['web', 'protected', '<none>', 'learning'],
   ]);
 });
 

@@ -32,12 +32,9 @@ export function chooseNextStep(workload: WorkloadDetails, facts: ChoiceFacts): S
   if (violations !== 0) return { kind: 'violations' };
   if (verdict?.readiness.isWaiting === true)
     return { kind: 'preview', of: { kind: 'readyAfter', policy: verdict.policy } };
-  // Suggest promoting the workload's proposal in two cases: no policy checks the workload yet, or a policy already
-  // protects it but has no allow-list for it. If a policy monitors the workload, switching that policy to protect mode
-  // comes first, even if another policy already protects the workload.
-  const isOnlyProtected = state === 'protected' && verdict === undefined;
-  const shouldPromote = state === 'learning' || (isOnlyProtected && row.allowList === 'learning');
-  if (shouldPromote || own !== undefined || intended !== undefined) {
+  // Suggest promoting the workload's proposal only if no policy checks the workload yet. Under a policy of the namespace
+  // or of the cluster, an allow-list is optional, and suggesting one would leave every workload with a step forever.
+  if (state === 'learning' || own !== undefined || intended !== undefined) {
     // The policy has `autoBind`, so new pods get the policy label automatically, and no command is needed.
     if (own === undefined && missed !== undefined) return undefined;
     const step = chooseForOwnPolicy(workload, 'monitor') ?? chooseForOwnPolicy(workload, 'protect');
