@@ -65,6 +65,9 @@ it.each([
   expect(await cluster.run('policy exceptions -n shop')).toMatch(/only-images.*web/);
 
   await runPluginSteps(cluster, STEPS.slice(0, COPY_STEP));
+  await cluster.run(
+    "policy set only-images app 'allowedShellCommands+=echo Hello {}{}?' --workload deploy/web-canary --for 1h --wait",
+  );
   const canary = await deployCopy(cluster, label);
   expect(greet(canary, 'world')).toBe('allowed');
   expect(canary.exec(NEW_PROGRAM)).toBe('reported');

@@ -247,7 +247,7 @@ describe('a policy that denies the shells of one workload', () => {
     });
     const change = ['allowedShellCommands+=echo {{ lookup }}', 'allowedShellCommands-=date'];
     const printed = await cluster.run(['policy', 'set', 'web', '*', ...change]);
-    expect(readTemplateLines(printed)).toEqual(['- echo {{ "{{" }} lookup }}']);
+    expect(readTemplateLines(printed)).toEqual(['- "echo {{ "{{" }} lookup }}"']);
     expect(printed).toMatch(/Remove these rules[^]* - date\n/);
     expect(printed).not.toMatch(/kind:|imageFiles|mode:/);
     expect(await cluster.run('policy protect web')).toContain(

@@ -1,5 +1,5 @@
 // A team releases a service into a protected cluster whose policy is in git: through staging, through an opening, and
-// unprepared. The YAML and the administrator's commands come from the manual, or from what the plugin prints.
+// unprepared. That cluster policy denies shells, so its administrator must allow the service's shell commands.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { findBlockedWorkload } from '@runtime-enforcer/kubectl-plugin/advice/unprepared-release';
@@ -17,8 +17,18 @@ import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.t
 import { adviseNow } from '../../kubectl-plugin/src/advice/present-advice.ts';
 
 const SHELL = '/usr/bin/dash';
-const GUIDE = readGuide('update-an-image.md');
-const [OPEN = '', RECORD = '', GRANT = '', CLOSE = ''] = commandsIn(GUIDE);
+const OPEN =
+  'policy monitor only-images --workload deploy/orders -n shop --for 2h --reason "release 1.0" --wait';
+const RECORD =
+  "policy set only-images '*' violationArguments=Record --workload deploy/orders -n shop --for 2h --wait";
+const GRANT = 'policy allow only-images ns/shop --from-violations';
+const CLOSE = 'policy monitor only-images --workload deploy/orders -n shop --for 0 --wait';
+const STAGING = {
+  namespace: 'shop-staging',
+  mode: 'monitor',
+  executables: { violationArguments: 'Record' },
+  reason: 'staging',
+};
 const EXPLAIN = `explain deploy/orders ${SHELL}`;
 const WAY = 'An attack can look the same';
 
@@ -96,7 +106,7 @@ describe('a prepared release', () => {
   });
 
   it('gets its entries from a staging namespace with another name', async () => {
-    const cluster = await startProtected(exceptionsIn(GUIDE));
+    const cluster = await startProtected([STAGING]);
     expect(serve(await cluster.deploy('orders', { namespace: 'shop-staging' }))).toBe(true);
     await cluster.untilQuiet();
     const granted = exceptionsToCommit(

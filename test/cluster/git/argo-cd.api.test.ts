@@ -21,6 +21,7 @@ import { withWebhooksAt } from '../../harness/controller/chart-objects.ts';
 import { type ClusterContents, createClusterContents } from '../../harness/plugin/cluster-contents.ts';
 import { createDoctorRunner } from '../../harness/plugin/doctor-findings.ts';
 import { createPluginRunner, type PluginRunner } from '../../harness/plugin/plugin-runner.ts';
+import { readTemplateLines, ShopChart } from '../../harness/plugin/update-guide.ts';
 import { type ReleaseProcesses, startProcesses } from '../kubectl/release-components.ts';
 import { type ArgoCd, argoCdBinary, DESTINATION, startArgoCd } from './argo-cd.ts';
 import {
@@ -443,6 +444,45 @@ it('breaks glass without automatic syncs, and the next one restores git', async 
 it('deletes the Application of the workloads with its policies', async () => {
   await run('kubectl -n argocd delete application shop');
   expect(await run('kubectl get deployments,pods,workloadpolicies -o name')).toBe('');
+});
+
+it('takes the example chart through its hook, an upgrade, a rollback and its removal', async () => {
+  const chart = await ShopChart.copyTo(join(repository, 'charts'));
+  const syncWithHook = async (): Promise<void> => {
+    await commit({});
+    await patchApplication('orders', {
+      metadata: { annotations: { 'argocd.argoproj.io/refresh': 'normal' } },
+    });
+    const list =
+      'kubectl get pods -l job-name=orders-migration --field-selector status.phase=Running -o name';
+    await expect.poll(() => run(list)).toMatch(/^pod/);
+    await run(`kubectl patch $(${list}) --subresource=status -p '{"status":{"phase":"Succeeded"}}'`);
+    await expectApplication('orders');
+  };
+  const readCommands = () =>
+    run("kubectl get wp orders -o 'jsonpath={.spec.defaultRules.executables.allowedShellCommands[*]}'");
+  await commit({});
+  await createApplication(
+    'orders',
+    { path: 'charts/shop', helm: undefined },
+    { destination: { name: DESTINATION, namespace: 'shop' }, syncPolicy: { automated: { prune: true } } },
+  );
+  await syncWithHook();
+  expect(await run('kubectl get wp -o jsonpath={.items[*].metadata.name}')).toBe(
+    'orders orders-migration orders-report',
+  );
+
+  const printed = await run(`${PLUGIN} policy set orders '*' 'allowedShellCommands+=echo Packed {}{}' 2>&1`);
+  await chart.addCommands('web', readTemplateLines(printed));
+  await chart.changeCode('web', 'echo Ordered', 'echo Packed');
+  await syncWithHook();
+  expect(await readCommands()).toBe('echo Packed {}{} echo Ordered {}{}');
+
+  await git('revert', '--no-commit', 'HEAD');
+  await syncWithHook();
+  expect(await readCommands()).toBe('echo Ordered {}{}');
+  await run('kubectl -n argocd delete application orders');
+  expect(await run('kubectl get deployments,cronjobs,workloadpolicies -o name')).toBe('');
 });
 
 it('uninstalls with the Application of the chart, and keeps the policies', async () => {

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ServerProcess, startServer } from '../../harness/control-plane/server-process.ts';
 import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { createDoctorRunner, type DoctorRunner } from '../../harness/plugin/doctor-findings.ts';
-import { CHART, REPOSITORY } from '../../../tools/host/repository.ts';
+import { CHART } from '../../../tools/host/repository.ts';
 import { certManagerDirectory, CSI_DRIVER_REGISTRY } from '../../harness/whole-cluster/cert-manager.ts';
 import { NODE_ADDRESS } from '../../harness/whole-cluster/cluster-network.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
@@ -95,9 +95,9 @@ describe('the default certificate mode on a tainted node', () => {
   });
 });
 
-describe('the example chart with its policies', () => {
+describe('a chart with allow-lists', () => {
   const chart = [
-    join(REPOSITORY, 'docs/examples/shop'),
+    join(import.meta.dirname, 'hook-chart'),
     `--namespace=${TENANTS}`,
     `--set=image=${TOOLBOX_IMAGE},shell=${SHELL}`,
   ];

@@ -3,7 +3,7 @@
 // agents are replaced. A failed test prints the logs of the latest agents, also of those that have exited.
 //
 // RUNTIME_ENFORCER_SUITE selects a part by the name of its file, such as `pages` for the README and the
-// guides, `production`, `team`, `team-chart`, `conditions`, `shells` or `updates`.
+// guides, `production`, `team`, `team-chart`, `chart-releases`, `conditions`, `shells` or `updates`.
 
 import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
@@ -29,6 +29,7 @@ export const run: RunSuite = async (report, scope) => {
     await alertmanagerBinary();
     await runWholeCluster('team', report, { applications: true });
     await runWholeCluster('team-chart', report, { applications: true, withoutCollector: true });
+    await runWholeCluster('chart-releases', report, { applications: true, withoutCollector: true });
     await runWholeCluster('pages', report, { applications: true });
     const npm = APPLICATIONS.filter(({ name }) => name === 'npm');
     await runWholeCluster('shells', report, {

@@ -27,7 +27,7 @@ const ROLLOUT = 'kubectl rollout status deployment/orders -n shop';
 const DENIED = 'Permission denied';
 const RUN_COPY =
   "import shutil, subprocess; subprocess.run([shutil.copy('/bin/sh', '/tmp/copy'), '-c', 'echo copy'])";
-const ORDERS = await readFile(join(REPOSITORY, 'docs/examples/orders.yaml'), 'utf8');
+const ORDERS = await readFile(join(REPOSITORY, 'test/e2e/walk-through/orders.yaml'), 'utf8');
 
 const started = useCluster('shop');
 const reader = new PageReader(started);

@@ -1,4 +1,4 @@
-// A team releases a service into a protected cluster: unprepared in the namespace `blog`, and as "Update an image" teaches
+// A team releases a service into a protected cluster: unprepared in the namespace `blog`, and with temporary monitor mode
 // in `shop`. The developer and the administrator have their own tokens and roles, and Alertmanager has the routes of
 // "Alert a team". A file stands for git. After each command of the administrator, it is applied as Flux applies it.
 
@@ -152,7 +152,24 @@ afterAll(() => cleanUp.disposeAsync());
 
 it('ships a prepared release with no failed rollout, no page, one commit and four commands', async () => {
   effort = { commands: 0, commits: 0 };
-  const commands = await commandsOf('guides/update-an-image.md', 'Without staging');
+  const scope = '--workload deploy/orders -n shop';
+  const proxy = '/api/v1/namespaces/shop/services/orders:8080/proxy';
+  const commands = [
+    [`${PLUGIN} policy monitor only-images ${scope} --for 2h --reason "release 1.0" --wait`],
+    [`${PLUGIN} policy set only-images '*' violationArguments=Record ${scope} --for 2h --wait`],
+    ['kubectl apply -f test/e2e/walk-through/orders.yaml -n shop'],
+    ['kubectl rollout status deployment/orders -n shop'],
+    [`for item in tea rice salt milk; do kubectl get --raw "${proxy}/$item"; done`],
+    [
+      grantFor('shop'),
+      'entry: echo Ordered {}{}?',
+      '  seen 4 times in container app of Deployment orders in namespace shop',
+      'Successfully allowed 3 shell commands in ClusterWorkloadPolicy "only-images", by 1 exception.',
+    ],
+    [`${PLUGIN} policy monitor only-images ${scope} --for 0 --wait`],
+    [`kubectl get --raw '${proxy}/bread'`, 'Ordered bread'],
+    [`kubectl get --raw '${proxy}/bread;id'`, "[Errno 13] Permission denied: '/bin/sh'"],
+  ].map(([command = '', ...expected]) => ({ command, expected }));
   const injection = commands.pop();
   assert(injection);
   for (const { command, expected } of commands) {
@@ -193,7 +210,7 @@ it('explains the denial to the developer, and lets the developer debug', async (
 
 it('repairs an unprepared release after one failed rollout, with the printed commands', async () => {
   effort = { commands: 0, commits: 0 };
-  await typeAs('developer', 'kubectl apply -f docs/examples/orders.yaml -n blog');
+  await typeAs('developer', 'kubectl apply -f test/e2e/walk-through/orders.yaml -n blog');
   await expect.poll(() => readRestarts('blog'), SEEN).toMatch(/^[1-9]/);
   const [, explain = ''] = /run: (kubectl .*)/.exec(await awaitMessage(/Denied .* blog\/orders/)) ?? [];
   const advice = await typeAs('administrator', explain, ['…An attack can look the same…']);

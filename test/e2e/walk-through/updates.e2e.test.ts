@@ -140,14 +140,10 @@ it('follows the guide for a canary', async () => {
   assert(section);
   // The violation of the previous test can add columns, such as CALLER, before the last column of `violations`.
   const withColumns = (line: string): string => line.replace(/(CONTAINER|app) {3,}(?=\S+$)/, '$1 … ');
-  // This cluster has no cluster policy whose exception the canary would need. canary-copy.test.ts runs that step.
-  const played = section.parts.filter(
-    (part) => typeof part === 'string' || !part.command.includes(' only-images '),
-  );
-  const parts = played.map((part) =>
+  const parts = section.parts.map((part) =>
     typeof part === 'string' ? part : { ...part, expected: part.expected.map(withColumns) },
   );
-  // The guide says that a rollback needs no change of the policy.
+  // A rollback needs no change of the policy.
   for (const action of ['undo', 'status'])
     parts.push({ command: `kubectl -n shop rollout ${action} deployment/web`, expected: [] });
   await playSection(

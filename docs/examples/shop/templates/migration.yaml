@@ -1,22 +1,31 @@
-# Hooks run before the release's other objects exist, so the Job's policy is a hook too, with a lower weight.
-# Helm deletes this policy when all hooks have succeeded, and the violations in its status with it. Look for the Job's
-# violations in the namespace's Events instead.
-# If Helm times out while the Job is still running, delete the Job before you run Helm again. Helm recreates this policy
-# on each run, and the API server refuses to delete a policy while a running pod names it.
+# Hooks run before the release's other objects exist, so the Job's policy is a hook too, with a lower weight. Argo CD reads
+# the same annotations.
+# The policy stays after the Job has succeeded, so that you can read its violations until the next upgrade replaces it.
+# Helm does not remove a hook with the release, so delete this policy after "helm uninstall".
+# If Helm times out while the Job is still running, delete the Job before you run Helm again. The API server refuses to
+# delete a policy while a running pod names it.
 apiVersion: runtimeenforcer.kubewarden.io/v1alpha1
 kind: WorkloadPolicy
 metadata:
   name: '{{ .Release.Name }}-migration'
+  labels:
+    app.kubernetes.io/managed-by: '{{ .Release.Service }}'
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-weight: '-1'
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-delete-policy: before-hook-creation
 spec:
-  mode: '{{ .Values.mode }}'
-  rulesByContainer:
-    migration:
-      executables:
-        allowed: [/usr/bin/ls]
+  mode: '{{ .Values.migration.mode }}'
+  defaultRules:
+    executables:
+      imageFiles: All
+      drift: Deny
+      readOnlyVolumes: Allow
+      initFiles: Allow
+      shells: Deny
+      violationArguments: '{{ eq .Values.migration.mode "monitor" | ternary "Record" "Omit" }}'
+      allowedShellCommands:
+        - echo Migrating to 41
 ---
 apiVersion: batch/v1
 kind: Job
@@ -26,6 +35,7 @@ metadata:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
+  backoffLimit: 0
   template:
     metadata:
       labels:
@@ -35,4 +45,5 @@ spec:
       containers:
         - name: migration
           image: '{{ .Values.image }}'
-          command: [/usr/bin/ls, /]
+          command:
+            [python3, -c, 'import subprocess; subprocess.run("echo Migrating to 41", shell=True, check=True)']

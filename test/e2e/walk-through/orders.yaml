@@ -1,4 +1,4 @@
-# A new service for the guide "Update an image". It calls a shell twice at its start, and once for each request.
+# A service that calls a shell twice at its start, and once for each request.
 # It is open to command injection, so run it only on a test cluster.
 apiVersion: v1
 kind: ConfigMap
