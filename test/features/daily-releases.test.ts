@@ -151,7 +151,6 @@ class Team {
       .replace('-n shop', `-n ${this.#namespace}`);
     const { code, stdout, stderr } = await this.#month.cluster.tryRun(line, { user: 'team' });
     const printed = stdout + stderr;
-    if (process.env['TRACE']) console.log(line, printed);
     expect(command === GUIDE.allow ? [0, 3] : [0], `${line}\n${printed}`).toContain(code);
     this.#listed.push(...readTemplateLines(printed).flatMap((each) => parse(each) as string[]));
     return printed;

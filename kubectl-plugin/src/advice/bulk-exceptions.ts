@@ -17,7 +17,8 @@ import { type Advice, advise } from './adviser.ts';
 import type { AdvisedExec, Question, WorkloadEvidence } from './case.ts';
 import { listAllRecords } from './known-violations.ts';
 import { findCoveredAttack } from './doubts.ts';
-import { addsToAny, hasOperator } from './possible-injections.ts';
+import { isLeftOver } from './left-over-commands.ts';
+import { addsToAny, hasOperator, hasUnfamiliarOperator } from './possible-injections.ts';
 import { listKnownExecs } from './suspected-attacks.ts';
 import { hasLostCommands } from './lost-commands.ts';
 import { findApplied, listPrinted, type Option } from './outlets.ts';
@@ -58,6 +59,7 @@ export type LeftCause =
   | 'intrusion'
   | 'denied'
   | 'deniedOperator'
+  | 'leftOver'
   | 'coversAttack'
   | 'afterLoss'
   | 'addition'
@@ -250,6 +252,8 @@ export function findDoubt(
   if (!starts.some(hasOperator)) return undefined;
   const { executables } = rulesForRecord(policy.spec, first, AFTER_ALL_ENDS);
   if (starts.some((start) => addsToAny(start, covered, executables))) return 'addition';
+  if (isLeftOver(starts, step) && starts.some((start) => hasUnfamiliarOperator(start, executables)))
+    return 'leftOver';
   return hasLostCommands(step, covered) ? 'afterLoss' : undefined;
 }
 

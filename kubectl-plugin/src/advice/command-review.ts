@@ -85,7 +85,7 @@ function findOwnDoubt(
 ): LeftCause | undefined {
   const covered = listCoveredExecs(step);
   const doubt = findDoubt(entry, step, covered);
-  if (doubt === 'addition') return doubt;
+  if (doubt === 'addition' || doubt === 'leftOver') return doubt;
   const rules = rulesFor(step.policy, step.exec);
   const wasOnlyDenied = entry.starts.every(({ action }) => action === 'protect');
   // An injection is recognized by the command that it extends. A later release can remove that command from the

@@ -34,6 +34,8 @@ const REASONS: Readonly<Record<LeftCause, string>> = {
   addition: 'the shell command adds to another shell command of its container, so it may be an attack',
   deniedOperator:
     'the shell command was denied, and has a pipe, a redirection or a second command, which may have been injected',
+  leftOver:
+    'only an earlier image ran the shell command, and it has a pipe, a redirection or a second command, which may have been injected',
   coversAttack: 'a rule for the shell command would also allow a shell command that may be an attack',
   intrusion: 'another shell command of the same program may be an attack',
   afterLoss:
