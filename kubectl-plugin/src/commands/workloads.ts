@@ -83,7 +83,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
       const listed = steps.list(selector);
       shellWarnings.push(...steps.warnOfShellRules(selector));
       if (showsAllMonitored) absent.push(...steps.listAbsent(listed));
-      return withUnlistableNotes(listed, facts.policies, showsNote).filter(
+      return withUnlistableNotes(listed, facts, showsNote).filter(
         (row) => policy === undefined || row.policies.some(({ name }) => names.includes(name)),
       );
     })

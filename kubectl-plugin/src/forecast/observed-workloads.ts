@@ -14,11 +14,12 @@ import type { Workload } from '../model/workload.ts';
 /** The name of a container and its image without a tag. The image is empty if it is not known. */
 export type ContainerImage = readonly [container: string, image: string];
 
-export interface WorkloadTraces extends Pick<Workload, 'key' | 'naming' | 'object' | 'owned' | 'proposal'> {
+export interface WorkloadTraces extends Pick<
+  Workload,
+  'key' | 'naming' | 'object' | 'owned' | 'allPods' | 'proposal'
+> {
   /** The kind and name of the workload. The name is empty for past Jobs or pods of which only the image is known. */
   readonly workload: PodWorkload;
-  /** The pods of the workload, including those that have finished. */
-  readonly pods: readonly Pod[];
   /** Whether a pod spec is known, from the workload's object, one of its Jobs or one of its pods. */
   readonly hasSpec: boolean;
   readonly records: readonly ViolationRecord[];
@@ -31,14 +32,14 @@ export interface WorkloadTraces extends Pick<Workload, 'key' | 'naming' | 'objec
  * @param records the workload's violations of the policy that is being checked
  */
 export function toTraces(subject: Workload, records: readonly ViolationRecord[]): WorkloadTraces {
-  const { key, ref: workload, naming, object, owned, allPods: pods, allSpecs, proposal } = subject;
+  const { key, ref: workload, naming, object, owned, allPods, allSpecs, proposal } = subject;
   const hasSpec = allSpecs.length > 0;
   // The containers normally come from the pod specs. The violations are read too in two cases. The first is that no
   // pod spec is known. The second is a workload without pods whose name changes, such as a Job. Its exceptions must
   // name each image, and only the violations show the images of its injected sidecars.
-  const needsRecords = !hasSpec || (pods.length === 0 && naming !== 'lasting');
+  const needsRecords = !hasSpec || (allPods.length === 0 && naming !== 'lasting');
   const containers = listContainers(allSpecs, needsRecords ? records : []);
-  return { key, workload, naming, object, owned, pods, proposal, hasSpec, records, containers };
+  return { key, workload, naming, object, owned, allPods, proposal, hasSpec, records, containers };
 }
 
 /** Builds a stand-in for a workload that no longer exists, but is still named in an exception or in `lostEvidence`. */
@@ -62,8 +63,8 @@ export function exceptionsOf(spec: WorkloadPolicySpec, { workload, containers }:
  * continues its work under another name. The same holds for a Deployment that is recognized as one that an operator
  * generates for each version.
  */
-export function isDeleted({ workload, naming, object, pods }: WorkloadTraces): boolean {
-  if (object !== undefined || pods.length > 0 || isTruncatedName(workload.name)) return false;
+export function isDeleted({ workload, naming, object, allPods }: WorkloadTraces): boolean {
+  if (object !== undefined || allPods.length > 0 || isTruncatedName(workload.name)) return false;
   return naming === 'lasting' && WORKLOADS.some(({ kind }) => kind === workload.kind);
 }
 
@@ -83,7 +84,7 @@ export function isOfFamily(
  * with the same images. If only an image is known and no name, both Jobs and such Deployments are returned.
  */
 export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[]): WorkloadTraces[] {
-  const { workload, naming, object, pods, containers } = traces;
+  const { workload, naming, object, allPods, containers } = traces;
   if (naming === 'lasting' || containers.some(([, image]) => image === '')) return [traces];
   // Injected sidecars appear only in pods, so a workload without pods would seem to lack them. Therefore all containers
   // are compared only if both workloads have pods. Otherwise only the containers of the pod template are compared, if
@@ -92,7 +93,7 @@ export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[])
   const isRelative = (each: WorkloadTraces): boolean =>
     each !== traces &&
     (each.naming === naming || workload.name === '') &&
-    isOfFamily(each, pods.length > 0 && each.pods.length > 0 ? containers : written);
+    isOfFamily(each, allPods.length > 0 && each.allPods.length > 0 ? containers : written);
   return [traces, ...all.filter(isRelative)];
 }
 

@@ -10,7 +10,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { groupsOf } from '../base/groups.ts';
 import { formatNotes, type WorkloadNote } from '../model/workload-notes.ts';
 import type { AdvisedWorkload } from './listed-workload.ts';
-import { workloadOfViolation } from '../model/workload-rows.ts';
+import type { Namespace } from '../model/namespace.ts';
 import { toWorkloadKey } from '../model/workload.ts';
 import { findUnlistable, rulesFor } from '../advice/present-advice.ts';
 
@@ -23,12 +23,14 @@ export const UNLISTABLE_NOTE =
  */
 export function withUnlistableNotes(
   rows: readonly AdvisedWorkload[],
-  policies: readonly WorkloadPolicy[],
+  namespace: Namespace,
   showsNote: (row: AdvisedWorkload) => boolean = () => true,
 ): AdvisedWorkload[] {
   const asked = new Set(rows.filter(showsNote).map(toWorkloadKey));
   const found = new Set(
-    policies.filter(isReadable).flatMap((policy) => findUnlistableWorkloads(policy, asked)),
+    namespace.policies
+      .filter(isReadable)
+      .flatMap((policy) => findUnlistableWorkloads(namespace, policy, asked)),
   );
   return rows.map((row) => {
     if (!found.has(toWorkloadKey(row))) return row;
@@ -37,12 +39,17 @@ export function withUnlistableNotes(
   });
 }
 
-function findUnlistableWorkloads(policy: WorkloadPolicy, asked: ReadonlySet<string>): string[] {
+function findUnlistableWorkloads(
+  namespace: Namespace,
+  policy: WorkloadPolicy,
+  asked: ReadonlySet<string>,
+): string[] {
+  const workloadOf = (record: ViolationRecord): string => namespace.workloadOfRecord(record).key;
   const doubtful: ViolationRecord[] = [];
   const callerKey = (record: ViolationRecord): string =>
     JSON.stringify([scopeFor(policy, record), record.containerName, record.caller]);
   for (const records of groupsOf(recordsOf(policy), callerKey)) {
-    const wanted = records.filter((record) => asked.has(workloadOfViolation(record)));
+    const wanted = records.filter((record) => asked.has(workloadOf(record)));
     if (wanted.length === 0) continue;
     // The full check, `findUnlistable`, is slow because it compiles every suggested rule. So first ask
     // `suggestCommands`, which is cheaper. Only if it finds a shell command for which it suggests no rule do these
@@ -53,6 +60,6 @@ function findUnlistableWorkloads(policy: WorkloadPolicy, asked: ReadonlySet<stri
     const offers = suggestCommands(seen, rulesFor(policy, records[0]).executables);
     if (offers.some(({ kind }) => kind !== 'listed')) doubtful.push(...wanted);
   }
-  const byWorkload = Map.groupBy(doubtful, workloadOfViolation);
+  const byWorkload = Map.groupBy(doubtful, workloadOf);
   return [...byWorkload].flatMap(([key, own]) => (findUnlistable(policy, own) === undefined ? [] : key));
 }

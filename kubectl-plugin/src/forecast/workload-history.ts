@@ -36,13 +36,13 @@ interface HistorySources {
 }
 
 export function toHistory(traces: WorkloadTraces, sources: HistorySources): WorkloadHistory {
-  const { workload, object, owned, pods, proposal, records } = traces;
+  const { workload, object, owned, allPods, proposal, records } = traces;
   let times = [object?.creationTimestamp];
   // The workload's object may be unavailable, for example because it is a custom resource. Its creation time is then
   // estimated from its pods, Jobs, violations and proposal.
   if (object === undefined) {
     times = [
-      ...pods.map(({ metadata }) => metadata.creationTimestamp),
+      ...allPods.map(({ metadata }) => metadata.creationTimestamp),
       ...owned.map(({ creationTimestamp }) => creationTimestamp),
       ...records.map(({ firstObservedTimestamp }) => firstObservedTimestamp),
       proposal?.metadata.creationTimestamp,
@@ -55,7 +55,7 @@ export function toHistory(traces: WorkloadTraces, sources: HistorySources): Work
   return {
     workload,
     knownAtMs: times.filter((time) => time !== undefined).map(toMs),
-    pods: pods.map((pod) => toObservedPod(pod, findProblem(pod, traces, sources))),
+    pods: allPods.map((pod) => toObservedPod(pod, findProblem(pod, traces, sources))),
     runs: [object, ...owned].flatMap((each) => each?.succeededRun ?? []).map((run) => ({ ...run, problem })),
   };
 }

@@ -188,7 +188,7 @@ class NamespaceEvidence {
    * of its containers to protect mode, nor changes the rules (`changesRules`) while a container stays in protect mode.
    */
   #judge(traces: WorkloadTraces): WorkloadCheck | undefined {
-    const { key, workload, object, pods, containers } = traces;
+    const { key, workload, object, allPods, containers } = traces;
     const { policy, changesRules = false } = this.#question;
     const { rulesSinceMs } = this.#change;
     const deniesIn = (spec: WorkloadPolicySpec | undefined, [container, image]: ContainerImage): boolean =>
@@ -201,7 +201,8 @@ class NamespaceEvidence {
     const readiness = checkReadiness(this.#change, {
       ...this.#historyOf(traces),
       naming: traces.naming,
-      images: pods.length > 0 || object === undefined ? containers : [...containers, ...this.#listSidecars()],
+      images:
+        allPods.length > 0 || object === undefined ? containers : [...containers, ...this.#listSidecars()],
       relatives: this.#listRelatives(traces).map((each) => this.#historyOf(each)),
       statusProblem: this.#findStatusProblem(traces),
       denials: this.#denials.get(key) ?? [],

@@ -53,7 +53,10 @@ export function countViolations(
   return new Map(workloads.map((each) => [each.key, countOf(each)]));
 }
 
-/** Returns the workload that a violation names as `Kind/name`, for display and for grouping. */
+/**
+ * Returns the workload that a violation names as `Kind/name`, which may be an agent's guess. It is for commands that
+ * read no pods. To match a violation with a workload of the model, use `Namespace.workloadOfRecord`.
+ */
 export function workloadOfViolation(record: Parameters<typeof refOfRecord>[0]): string {
   return toWorkloadKey(refOfRecord(record));
 }

@@ -1,15 +1,14 @@
 // Warns of workloads whose start-up has not been monitored. Monitor mode reports only what runs, so the programs that a
 // workload needs at start-up are known only if a pod has started under the rules.
-import { type Pod, toMs } from '../../base/kube-types.ts';
+import { toMs } from '../../base/kube-types.ts';
+import type { Workload } from '../../model/workload.ts';
 import { counted } from '../../output/named.ts';
 import { toWarnings } from '../plan.ts';
 import type { Warning } from '../../base/terminal.ts';
 
-export interface CheckedWorkload {
+export interface CheckedWorkload extends Pick<Workload, 'pods'> {
   /** The name of the workload in messages, such as `Deployment shop/web`. */
   readonly title: string;
-  /** The pods of the workload, including those that have finished. */
-  readonly pods: readonly Pod[];
   /**
    * The time since which the present rules have monitored the workload, in ms since 1970. Infinity if they never have.
    */

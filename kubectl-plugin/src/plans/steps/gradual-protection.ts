@@ -87,8 +87,11 @@ function findReadySidecars(judged: readonly WorkloadCheck[]): ReadonlySet<string
  * Returns whether `exceptions` is not empty and covers only sidecars, so that the application stays protected. An
  * exception counts if it names an image and a container other than the first, which is taken to be the application.
  */
-function coverOnlySidecars({ object, pods }: WorkloadCheck, exceptions: readonly PolicyException[]): boolean {
-  const main = (object?.template ?? pods[0])?.spec?.containers[0]?.name;
+function coverOnlySidecars(
+  { object, allPods }: WorkloadCheck,
+  exceptions: readonly PolicyException[],
+): boolean {
+  const main = (object?.template ?? allPods[0])?.spec?.containers[0]?.name;
   if (main === undefined || exceptions.length === 0) return false;
   return exceptions.every(({ image, container = main }) => image !== undefined && container !== main);
 }

@@ -58,7 +58,7 @@ interface StepFacts extends WaitingFacts {
 }
 
 export function toWaitingFacts(
-  { workload, namespace, object, pods, naming, waiting }: WorkloadCheck,
+  { workload, namespace, object, allPods, naming, waiting }: WorkloadCheck,
   policy: WorkloadPolicy,
   readyAfter: ReadyAfter,
 ): WaitingFacts {
@@ -66,7 +66,7 @@ export function toWaitingFacts(
     ref: workload,
     namespace,
     object,
-    pods: pods.filter((pod) => !isFinished(pod)),
+    pods: allPods.filter((pod) => !isFinished(pod)),
   });
   return {
     kind: workload.kind,

@@ -68,7 +68,7 @@ export function toNamespaceModel(
   const pods = contents.pods?.filter((pod) => !isFinished(pod)) ?? [];
   const { clusterWide, namespaceWide, namespaceDefault } = summarizePolicies(policies);
   const managedBy = clusterWide && managerOf(clusterWide);
-  const rows = withUnlistableNotes(steps.list(), policies).map((row): ShownWorkload => ({
+  const rows = withUnlistableNotes(steps.list(), contents).map((row): ShownWorkload => ({
     ...row,
     managedBy,
     openings: row.openUntil === undefined ? [] : findOpenings(policies, clusterPolicies, row),
@@ -106,6 +106,7 @@ export function toNamespaceModel(
       policies.filter(isReadable).map((policy) => markVolumes(contents, policy)),
       contents.pods && new Map(pods.map((pod) => [pod.metadata.name, pod])),
       printer,
+      (record) => contents.workloadOfRecord(record).key,
     ),
     printer,
     nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),

@@ -52,25 +52,20 @@ export function groupViolations(
   policies: readonly WorkloadPolicy[],
   pods?: NamespacePods,
   printer = new Printer(),
+  workloadOf: (record: ViolationRecord) => string = workloadOfViolation,
 ): readonly ViolationGroup[] {
   const groups = Map.groupBy(distinctViolations(policies), ({ namespace, policy, record }) => {
     const { containerName, executablePath, action, reason, origin, caller } = record;
     const exec = [containerName, executablePath, action, reason, nameFileFacts(record), origin, caller];
-    return JSON.stringify([
-      namespace,
-      policy,
-      workloadOfViolation(record),
-      ...exec,
-      ...violationVariant(record),
-    ]);
+    return JSON.stringify([namespace, policy, workloadOf(record), ...exec, ...violationVariant(record)]);
   });
   const stored = new NamespaceEvidence(policies);
   const guided = new Map(
     policies.map((each) => [each, adviseNow(each, policies, each.status?.violations ?? [])]),
   );
-  return Array.from(groups, ([key, rows]) => toGroup(key, rows, guided, stored, pods, printer)).sort(
-    compareGroups,
-  );
+  return Array.from(groups, ([key, rows]) =>
+    toGroup(key, rows, guided, stored, pods, printer, workloadOf),
+  ).sort(compareGroups);
 }
 
 function sumOf(rows: readonly Pick<Row, 'record'>[]): ViolationRecord {
@@ -84,6 +79,7 @@ function toGroup(
   stored: NamespaceEvidence,
   pods: NamespacePods,
   printer: Printer,
+  workloadOf: (record: ViolationRecord) => string,
 ) {
   const merged = sumOf(rows);
   const { containerName: container, executablePath: executable } = merged;
@@ -140,7 +136,7 @@ function toGroup(
       managedBy: isTrial(policy) ? undefined : managerOf(policy),
       ids,
     })),
-    workload: workloadOfViolation(merged),
+    workload: workloadOf(merged),
     record: merged,
     /** The strictest mode among the violated policies. */
     mode: modes.find((mode) => mode === 'protect') ?? ('monitor' as const),
