@@ -167,7 +167,7 @@ export const ROOT: CommandSpec = {
       name: 'export',
       summary: 'Write policies as YAML for a git repository',
       details:
-        'The YAML has no status, no default values outside its exceptions, and no exceptions that were added with --for. With -A, the command also exports cluster policies, but never their copies in the namespaces. A policy that a tool such as Flux manages is exported only if you name it, or if --directory has its file.\n\nWith --directory, the command overwrites files of the same name, and deletes no file. The exit code is 3 if the file of a managed policy is outdated but cannot be replaced, for example because it has comments.',
+        'The YAML has no status, no default values outside its exceptions, and no exceptions that were added with --for. With -A, the command also exports cluster policies, but never their copies in the namespaces. A policy that a tool such as Flux manages is exported only if you name it, or if --directory has its file.\n\nWith --directory, the command overwrites files of the same name, and deletes no file. The exit code is 3 if the file of a policy that a tool manages is outdated but cannot be replaced, for example because it has comments.',
       operands: [{ name: 'POLICY', optional: true, repeated: true, completes: 'policies' }],
       options: [
         {
