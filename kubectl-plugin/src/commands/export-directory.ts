@@ -2,8 +2,9 @@
 // applies a policy.
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
-import { basename, join, posix, resolve, sep } from 'node:path';
+import { basename, dirname, join, posix, resolve, sep } from 'node:path';
 import { describeError } from '@runtime-enforcer/api/base/errors';
+import { WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import { type KubeObject, stringsOf } from '@runtime-enforcer/kube/kube-object';
 import { listManifestFiles, quoteFile } from '../base/input-file.ts';
 import { recordOf } from '../base/kube-types.ts';
@@ -52,18 +53,27 @@ export async function writePolicyFiles(
  * Returns the path of a policy's file, whose name is `NAMESPACE.NAME.yaml`, or `cluster_NAME.yaml` for a cluster policy.
  * Different policies get different names, because a namespace contains neither a dot nor an underscore.
  */
-function chooseFile({ note }: Terminal, directory: string, { metadata }: KubeObject): string {
+function usualFileOf(directory: string, { metadata }: KubeObject): string {
   const name = encodeURIComponent(metadata.name);
   if (metadata.namespace !== undefined)
     return join(directory, `${encodeURIComponent(metadata.namespace)}.${name}.yaml`);
   // Releases up to 0.10.0 wrote this name. A file with the new name beside it would define the policy a second time.
   const earlier = join(directory, `_cluster.${name}.yaml`);
-  if (!existsSync(earlier)) return join(directory, `cluster_${name}.yaml`);
-  if (resolve(directory).split(sep).includes('templates'))
+  return existsSync(earlier) ? earlier : join(directory, `cluster_${name}.yaml`);
+}
+
+/** Whether a file has the name that the export itself gives to its policy's file. */
+export function hasUsualName({ policy, file }: SourceFile): boolean {
+  return basename(file) === basename(usualFileOf(dirname(file), policy));
+}
+
+function chooseFile({ note }: Terminal, directory: string, policy: KubeObject): string {
+  const file = usualFileOf(directory, policy);
+  if (basename(file).startsWith('_') && resolve(directory).split(sep).includes('templates'))
     note(
-      `warning: Helm does not render ${quoteFile(earlier)}, because its name starts with an underscore. Rename the file to cluster_${name}.yaml`,
+      `warning: Helm does not render ${quoteFile(file)}, because its name starts with an underscore. Rename the file to cluster_${encodeURIComponent(policy.metadata.name)}.yaml`,
     );
-  return earlier;
+  return file;
 }
 
 /** Returns the files of a directory that define those of the policies that a tool such as Flux manages. */
@@ -75,16 +85,19 @@ export async function findSourceFiles(
   if (managed.length === 0) return [];
   const stored = new Map(managed.map((each) => [titleOfPolicy(each), each]));
   const sources: SourceFile[] = [];
-  const patches = new Set<string>();
+  const kustomizations: unknown[] = [];
+  const mentions = new Map<KubeObject, number>();
   // `resolve` keeps a directory that is named `-` from being read as standard input.
   const path = directory === '-' ? resolve(directory) : directory;
   for (const file of await listManifestFiles(path).catch(skipUnreadable)) {
     try {
       const manifests = await readManifests([file]);
       for (const { kind, name, namespace, data } of manifests) {
-        if (KUSTOMIZATION.test(basename(file))) for (const patch of listPatches(data)) patches.add(patch);
+        if (KUSTOMIZATION.test(basename(file))) kustomizations.push(data);
         const policy = stored.get(titleOfPolicy({ kind, metadata: { name, namespace } }));
         if (policy === undefined) continue;
+        // The count comes first, because `specText` throws for a file that has only a part of the policy.
+        mentions.set(policy, (mentions.get(policy) ?? 0) + 1);
         const differs = specText(policy) !== specText(data as KubeObject);
         const obstacle = manifests.length > 1 ? 'it has other objects too' : await findObstacle(file, policy);
         sources.push({ policy, file, differs, obstacle });
@@ -93,11 +106,13 @@ export async function findSourceFiles(
       skipUnreadable(error);
     }
   }
-  const byPolicy = Map.groupBy(sources, ({ policy }) => policy);
+  const patches = new Set(kustomizations.flatMap(listPatches));
+  const hasPatchedPolicies = kustomizations.some(patchesPolicies);
   // Kustomize can merge several files into one policy, so none of those files may get the whole policy.
   return sources.map((source) => {
     if (patches.has(basename(source.file))) return { ...source, obstacle: 'it is a patch for Kustomize' };
-    const isOnlyFile = byPolicy.get(source.policy)?.length === 1;
+    if (hasPatchedPolicies) return { ...source, obstacle: 'its kustomization.yaml patches policies' };
+    const isOnlyFile = mentions.get(source.policy) === 1;
     return isOnlyFile ? source : { ...source, obstacle: 'another file names that policy too' };
   });
 }
@@ -107,6 +122,15 @@ function listPatches(kustomization: unknown): string[] {
   const { patches, patchesStrategicMerge } = recordOf(kustomization);
   const paths = [patches].flat().map((patch) => recordOf(patch)['path']);
   return [...stringsOf(paths), ...stringsOf(patchesStrategicMerge)].map((path) => posix.normalize(path));
+}
+
+/**
+ * Whether a `kustomization.yaml` has a patch whose target or text names a kind of policy. The stored policy already
+ * contains that patch, so a file with the stored policy would be patched twice.
+ */
+function patchesPolicies(kustomization: unknown): boolean {
+  const { patches, patchesJson6902, patchesStrategicMerge } = recordOf(kustomization);
+  return JSON.stringify([patches, patchesJson6902, patchesStrategicMerge]).includes(WORKLOAD_POLICY_KIND);
 }
 
 /** Returns why the stored policy cannot replace a file that defines nothing but that policy, if there is a reason. */

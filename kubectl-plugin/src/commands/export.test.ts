@@ -294,6 +294,17 @@ it.each<[string, (text: string) => Record<string, string>]>([
   ],
   ['it is not YAML', (text) => ({ 'a.json': JSON.stringify(parse(text)) })],
   ['another file names that policy too', (text) => ({ 'a.yaml': text, 'b.yaml': text })],
+  [
+    'another file names that policy too',
+    (text) => ({ 'a.yaml': text, 'b.yaml': text.replace('  mode: protect\n', '') }),
+  ],
+  [
+    'its kustomization.yaml patches policies',
+    (text) => ({
+      'a.yaml': text,
+      'kustomization.yaml': "patches: [{ target: { kind: WorkloadPolicy }, patch: '[]' }]",
+    }),
+  ],
 ])('does not replace the file of a managed policy if %s', async (obstacle, toFiles) => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'export-'));
   const cluster = clusterWithPolicy(OF_FLUX);
@@ -301,12 +312,38 @@ it.each<[string, (text: string) => Record<string, string>]>([
   for (const [name, text] of Object.entries(files)) await writeFile(join(directory.path, name), text);
   await cluster.run('policy allow web app /c');
 
-  const { code, stderr } = await cluster.run(`export -d ${directory.path}`);
-  expect(code).toBe(3);
-  expect(stderr).toMatch(new RegExp(`because ${obstacle}\\..* export web -n shop`, 's'));
-  expect(await readdir(directory.path)).toEqual(Object.keys(files));
-  for (const [name, text] of Object.entries(files))
-    expect(await readFile(join(directory.path, name), 'utf8')).toBe(text);
+  for (const command of ['export', 'export web']) {
+    const { code, stderr } = await cluster.run(`${command} -d ${directory.path}`);
+    expect(code, command).toBe(3);
+    expect(stderr).toMatch(new RegExp(`because ${obstacle}\\..* export web -n shop`, 's'));
+    expect(await readdir(directory.path)).toEqual(Object.keys(files));
+    for (const [name, text] of Object.entries(files))
+      expect(await readFile(join(directory.path, name), 'utf8')).toBe(text);
+  }
+});
+
+it('overwrites the file that an export has named, despite its comments, if you name the policy', async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'export-'));
+  const file = join(directory.path, 'shop.web.yaml');
+  const cluster = clusterWithPolicy(OF_FLUX);
+  await writeFile(file, `# for the shop\n${(await cluster.run('export web')).stdout}`);
+  await cluster.run('policy allow web app /c');
+
+  expect(await cluster.run(`export web -d ${directory.path}`)).toMatchObject({ code: 0, stderr: '' });
+  expect(await readFile(file, 'utf8')).toContain('- /c\n');
+});
+
+it('replaces a file beside a kustomization.yaml that patches only other kinds', async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'export-'));
+  const file = join(directory.path, 'a.yaml');
+  const cluster = clusterWithPolicy(OF_FLUX);
+  await writeFile(file, (await cluster.run('export web')).stdout);
+  const patches = "patches: [{ target: { kind: Deployment }, patch: '[]' }]";
+  await writeFile(join(directory.path, 'kustomization.yaml'), patches);
+  await cluster.run('policy allow web app /c');
+
+  expect(await cluster.run(`export -d ${directory.path}`)).toMatchObject({ code: 0, stderr: '' });
+  expect(await readFile(file, 'utf8')).toContain('- /c\n');
 });
 
 it('gives the file of a cluster policy a name that Helm renders', async () => {

@@ -40,7 +40,7 @@ import { summarizeProposal } from '../review/proposal-summary.ts';
 import { findUnusualPaths } from '../review/unusual-paths.ts';
 import { describeCommit } from '../plans/steps/binding-step.ts';
 import { titleOfPolicy } from './compare-files.ts';
-import { findSourceFiles, type SourceFile, writePolicyFiles } from './export-directory.ts';
+import { findSourceFiles, hasUsualName, type SourceFile, writePolicyFiles } from './export-directory.ts';
 import { readPromotion } from './promote.ts';
 
 /** The options that `export --proposals` shares with `promote`. They affect how a proposal becomes a policy. */
@@ -120,10 +120,12 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   const replaced = new Map(
     sources.flatMap(({ policy, file, obstacle }) => (obstacle === undefined ? [[policy, file]] : [])),
   );
-  const withSource = new Set(sources.map(({ policy }) => policy));
+  const sourcesByPolicy = Map.groupBy(sources, ({ policy }) => policy);
   const exported = selected.filter((object) => {
-    if (names.length > 0 || replaced.has(object)) return true;
-    return !withSource.has(object) && isUnmanaged(terminal, object);
+    const own = sourcesByPolicy.get(object);
+    if (own === undefined) return names.length > 0 || isUnmanaged(terminal, object);
+    // A named policy overwrites its usual file. Beside a file of another name, it would be defined a second time.
+    return replaced.has(object) || (names.length > 0 && own.some(hasUsualName));
   });
   for (const object of exported) {
     for (const warning of describeApplyLimit(object)) writeNote(terminal, { warning });
@@ -144,9 +146,8 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   }
   await writePolicyFiles(terminal, directory, files);
   terminal.write(`Wrote ${counted(files.length, 'file')} to ${quoteFile(directory)}.\n`);
-  const outdated = sources.filter(
-    ({ differs, obstacle }) => names.length === 0 && differs && obstacle !== undefined,
-  );
+  const written = new Set(exported);
+  const outdated = sources.filter(({ policy, differs }) => differs && !written.has(policy));
   for (const source of outdated) writeNote(terminal, describeOutdatedFile(source));
   return outdated.length > 0 ? EXIT_FINDING : EXIT_OK;
 };
