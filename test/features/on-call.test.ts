@@ -219,6 +219,19 @@ describe.each<Scope>(['cluster', 'namespace shop'])('under protect %s', (scope) 
     },
   );
 
+  it('names nobody for an exec in lasting monitor mode that follows a pause', async () => {
+    const { cluster, web } = await startProtected(scope);
+    await cluster.run(PAUSE_WEB, OLGA);
+    await cluster.run(END_WEB, OLGA);
+    await cluster.run(`unprotect ${scope} --mode monitor --yes`);
+    await cluster.advance('1m');
+    web.exec(...MINER);
+    await cluster.untilQuiet();
+    const alerts = await cluster.alerts();
+    expect(alerts).toMatchObject([{ outcome: 'ran' }]);
+    expect(JSON.stringify(alerts)).not.toContain(OLGA.user);
+  });
+
   it('adds up the pauses of a workload and of its namespace, until there is a break', async () => {
     const { cluster } = await startProtected(scope);
     const hoursLeft = async () => {

@@ -1,6 +1,7 @@
 // Finds out whether the program of an alert ran during temporary monitor mode, and who switched that mode on.
 
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { Authorships } from '@runtime-enforcer/api/policy/exceptions/authorship';
 import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { exceptionsFor, subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
@@ -53,7 +54,14 @@ export class TemporaryMonitors {
     const [pause] = pauses
       .filter(({ exception }) => applying.has(exception))
       .toSorted((one, other) => distanceOf(one) - distanceOf(other) || one.startMs - other.startMs);
-    return pause && { author: pause.user ?? '', until: pause.exception.until ?? '' };
+    if (pause === undefined) return undefined;
+    if (execMs > pause.endMs) {
+      // An exec after the end is put down to a lagging node, unless the container is in monitor mode for another reason.
+      const others = (policy.spec.exceptions ?? []).filter((each) => !isTemporaryMonitor(each));
+      const { mode } = rulesForRecord({ ...policy.spec, exceptions: others }, record, execMs);
+      if (mode === 'monitor') return undefined;
+    }
+    return { author: pause.user ?? '', until: pause.exception.until ?? '' };
   }
 
   #pausesOf(policy: WorkloadPolicy): Pause[] {
