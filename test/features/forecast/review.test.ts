@@ -137,6 +137,17 @@ describe('the way back from monitor mode', () => {
     expect(await cluster.run(line)).toContain('the next pod cannot start');
   });
 
+  it('is not refused after an exception was added for another workload', async () => {
+    const cluster = await startCluster();
+    await deployCalico(cluster);
+    await cluster.deploy('web');
+    await monitor(cluster);
+    await cluster.run('protect cluster --mode protect --enforce-privileged shop');
+    await cluster.run('unprotect cluster --mode monitor');
+    await cluster.run('policy monitor only-images --workload deploy/web --wait');
+    await cluster.run('protect cluster --mode protect');
+  });
+
   it('is refused for a privileged DaemonSet that was installed in the meantime', async () => {
     const cluster = await startMonitoring('cluster');
     await cluster.run('protect cluster --mode protect');

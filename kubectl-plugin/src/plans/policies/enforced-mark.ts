@@ -21,12 +21,14 @@ type AnyPolicy = ClusterWorkloadPolicy | WorkloadPolicy;
 
 /**
  * The annotation of a policy for all pods that has been in protect mode. Its value is the time until which that is known,
- * followed by {@link digestMonitored}, as in `2027-01-09T19:00:00.000Z 9f86d081`. Up to 0.11.0, the value was `true`.
+ * followed by the digest and the length of {@link listMonitored} at that time, as in `2027-01-09T19:00:00.000Z 9f86d081 2`.
+ * Up to 0.11.0, the value was `true`.
  */
 const ENFORCED_ANNOTATION = `${EVIDENCE_ANNOTATION}-enforced`;
 
 export function withEnforcedMark(object: KubeObject): KubeObject {
-  const mark = `${clusterNow().toISOString()} ${digestMonitored(anyPolicyOf(object))}`;
+  const monitored = listMonitored(anyPolicyOf(object));
+  const mark = `${clusterNow().toISOString()} ${toDigest(monitored)} ${monitored.length}`;
   const annotations = { ...object.metadata.annotations, [ENFORCED_ANNOTATION]: mark };
   return { ...object, metadata: { ...object.metadata, annotations } };
 }
@@ -87,20 +89,25 @@ const isStricter = oncePerObject(
 
 /** Returns the time in the annotation, or 0 if the annotation says nothing about the policy as it is now. */
 function readMark(policy: AnyPolicy): number {
-  const [time, digest] = policy.metadata.annotations.get(ENFORCED_ANNOTATION)?.split(' ') ?? [];
-  return isPaused(policy) && digest === digestMonitored(policy) ? toMs(time) : 0;
+  const [time, digest, count] = policy.metadata.annotations.get(ENFORCED_ANNOTATION)?.split(' ') ?? [];
+  // New exceptions are appended. They say nothing about what was enforced before, so they are not compared.
+  const earlier = listMonitored(policy).slice(0, Number(count));
+  return isPaused(policy) && digest === toDigest(earlier) ? toMs(time) : 0;
 }
 
 /**
- * Identifies the exceptions that keep containers in monitor mode for good. If one is removed while the whole policy is
- * in monitor mode, its workload would otherwise seem to have been protected before.
+ * Returns the scopes of the exceptions that keep containers in monitor mode for good. If one is removed while the
+ * whole policy is in monitor mode, its workload would otherwise seem to have been protected before.
  */
-function digestMonitored({ spec }: AnyPolicy): string {
+function listMonitored({ spec }: AnyPolicy): string[] {
   const monitored = (spec.exceptions ?? []).filter(
     ({ mode, until }) => mode === 'monitor' && until === undefined,
   );
-  const scopes = monitored.map(({ namespace, workload, image, container }) =>
+  return monitored.map(({ namespace, workload, image, container }) =>
     [namespace, workload?.kind, workload?.name, image, container].join(' '),
   );
-  return hash('sha256', JSON.stringify(scopes.sort())).slice(0, 8);
+}
+
+function toDigest(scopes: readonly string[]): string {
+  return hash('sha256', JSON.stringify(scopes.toSorted())).slice(0, 8);
 }
