@@ -187,12 +187,19 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
     : prose`The policies are kept. To bind the workloads to them again: ${plugin`protect ${scope}`}`;
   const next = plan.steps === undefined ? [] : [again];
   const exitCode = exitCodeOf(plan, operands);
-  if (!mode)
+  if (!mode) {
+    // The refusal also holds back the switch to monitor mode, which the user may need urgently.
+    const advice = {
+      text: "A workload that is unbound gets the rules of its namespace's default policy. To stop the denials without unbinding, run the command below.",
+      commands: [plugin`unprotect ${scope} --mode monitor`],
+    };
     return {
       ...plan,
+      changes: plan.changes && { ...plan.changes, advise: () => advice },
       exitCode,
       next: [...describeDenying(workloads.flatMap(({ implicit }) => implicit)), ...next],
     };
+  }
   const switched = new Set(
     plan.planned.map(({ workload, step }) =>
       toPolicyKey({ namespace: workload.row.namespace, name: step.policy }),

@@ -8,7 +8,7 @@ import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { describe, expect, it } from 'vitest';
 import { CLUSTER_POLICIES } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
-import { listWaiting, MINER, monitor, pass, type Start } from '../rounds/scene.ts';
+import { findCommands, listWaiting, MINER, monitor, pass, type Start } from '../rounds/scene.ts';
 
 const SCRIPT: Start = ['/etc/service/enabled/felix/run', { fileState: 'Created' }];
 const STOPPED = 'could never start again';
@@ -249,6 +249,22 @@ describe('an entrypoint', () => {
     const { code, stderr } = await cluster.tryRun(`policy diff -f ${path}`);
     expect([code, stderr]).toEqual([3, expect.stringContaining(STOPPED)]);
   });
+});
+
+it('says how to stop the denials if `unprotect` may not unbind a workload', async () => {
+  const cluster = await startCluster({ learning: true });
+  const calico = await deployCalico(cluster);
+  await cluster.run('protect ds/calico --yes --ignore-gaps');
+  await cluster.run('policy protect ds-calico --wait');
+  const defaultRules = { executables: { imageFiles: 'All', drift: 'Deny' } };
+  await cluster.apply(
+    toPolicy('fallback', { mode: 'protect', defaultRules, binding: { namespaceDefault: true } }),
+  );
+  const output = await cluster.run('unprotect ds/calico --yes', { exitCode: 1 });
+  expect(output).toContain(UNSEEN);
+  const [command = expect.fail(output)] = findCommands(output, 'unprotect');
+  await cluster.run(command, { answer: 'y' });
+  expect(calico.exec(...MINER)).toBe('reported');
 });
 
 it('warns in `bind` of pods under gVisor, unless the policy is in monitor mode', async () => {
