@@ -66,20 +66,56 @@ describe.each(['Deployment', 'StatefulSet', 'DaemonSet', 'Job', 'Pod'] as const)
   });
 });
 
-it("pauses the policy of a denied pod that the workload's selector misses", async () => {
-  const { cluster } = await startShop('Pod');
-  await cluster.apply({
-    apiVersion: API_VERSION,
-    kind: 'WorkloadPolicy',
-    metadata: { name: 'executors' },
-    spec: { mode: 'protect', rulesByContainer: { app: { executables: { allowed: ['/app/server'] } } } },
+describe('for a pod that controls other pods, as a Spark driver does', () => {
+  async function startDriver(operator?: { apiVersion: string; kind: string; name: string }) {
+    const cluster = await startCluster();
+    await cluster.run('protect cluster --restrict --mode protect --yes');
+    await cluster.apply({
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      metadata: { name: 'executors' },
+      spec: { mode: 'protect', rulesByContainer: { app: { executables: { allowed: ['/app/server'] } } } },
+    });
+    await cluster.deploy('web', { kind: 'Pod', ...(operator && { owner: operator }) });
+    const owner = { apiVersion: 'v1', kind: 'Pod', name: 'web' };
+    const addExecutor = async (name: string) =>
+      await cluster.deploy(name, { kind: 'Pod', owner, policy: 'executors' });
+    return { cluster, addExecutor };
+  }
+
+  it.each(['runs', 'was replaced'])('pauses the policy of a denied pod that %s', async (state) => {
+    const { cluster, addExecutor } = await startDriver();
+    let executor = await addExecutor('executor');
+    expect(executor.exec('/usr/bin/id')).toBe('denied');
+    await cluster.untilQuiet();
+    if (state === 'was replaced') {
+      await executor.delete();
+      executor = await addExecutor('successor');
+      await cluster.untilQuiet();
+    }
+    await cluster.run(`unprotect pod/web ${PAUSE}`);
+    expect(executor.exec('/usr/bin/id')).toBe('reported');
   });
-  const owner = { apiVersion: 'v1', kind: 'Pod', name: 'web' };
-  const executor = await cluster.deploy('executor', { kind: 'Pod', owner, policy: 'executors' });
-  expect(executor.exec('/usr/bin/id')).toBe('denied');
+
+  it('pauses the policy of pods without a violation, if an operator controls the driver', async () => {
+    const operator = { apiVersion: 'sparkoperator.k8s.io/v1beta2', kind: 'SparkApplication', name: 'pi' };
+    const { cluster, addExecutor } = await startDriver(operator);
+    const executor = await addExecutor('executor');
+    await cluster.run(`unprotect pod/web ${PAUSE}`);
+    expect(executor.exec('/usr/bin/id')).toBe('reported');
+  });
+});
+
+it("explain finds a pod that the workload's selector misses, also after its violation was acknowledged", async () => {
+  const { cluster } = await startShop('StatefulSet');
+  const owner = { apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'web' };
+  (await cluster.deploy('stray', { kind: 'Pod', owner })).exec('/tmp/tool', { fileState: 'Created' });
   await cluster.untilQuiet();
-  await cluster.run(`unprotect pod/web ${PAUSE}`);
-  expect(executor.exec('/usr/bin/id')).toBe('reported');
+  const explain = async () => (await cluster.tryRun('explain sts/web /tmp/tool')).stderr;
+  expect(await explain()).toContain('kubectl delete pod stray');
+  await cluster.run('policy ack only-images --all --reason seen --yes');
+  await cluster.untilQuiet();
+  expect(await explain()).toContain('kubectl delete pod stray');
 });
 
 it('a CronJob, which has no selector, is found in the lists of the namespace', async () => {

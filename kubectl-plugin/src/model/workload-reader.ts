@@ -1,6 +1,6 @@
 // Lets a command about a few workloads read only their objects, so that its cost does not depend on the size of the
 // namespace. The rest of the command asks for the same lists as ever, and gets shorter ones.
-import { findOwnerToRead, toOwnedPod } from '@runtime-enforcer/api/resources/pod-workload';
+import { toOwnedPod, workloadOfPod } from '@runtime-enforcer/api/resources/pod-workload';
 import { OWNER_KINDS, proposalName, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import { isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { ignoreApiError } from '@runtime-enforcer/kube/api-error';
@@ -13,6 +13,7 @@ import { byNamespaceAndName, ClusterReader } from '../cluster/cluster-reader.ts'
 import type { Connection } from '../cluster/connection.ts';
 import { findObject, ignoreForbidden, PODS, POLICIES, PROPOSALS } from '../cluster/objects.ts';
 import { CONTROLLER_REVISIONS, WORKLOADS } from '../cluster/workloads.ts';
+import { recordsOf } from '../evidence/links.ts';
 import { parsePolicy } from './namespace-reader.ts';
 import { refOfRecord } from './namespace.ts';
 import { toWorkloadKey } from './workload.ts';
@@ -51,8 +52,9 @@ async function findWorkload(
   if (!isDnsSubdomain(name)) return undefined;
   if (kind === 'Pod') {
     const pod = await findObject(reader, PODS, { namespace, name }).catch(ignoreApiError);
-    // The workload of a Job's pod is known only from the list of Jobs.
-    if (pod === undefined || findOwnerToRead(toOwnedPod(pod.metadata)) !== undefined) return undefined;
+    // A pod that is part of another workload counts as a workload itself only if it controls pods, as the driver of a
+    // SparkApplication does. Only the whole list shows those pods.
+    if (pod === undefined || workloadOfPod(toOwnedPod(pod.metadata)).kind !== 'Pod') return undefined;
     return { kind, name, object: pod };
   }
   const resource = SELECTING_KINDS.has(kind) ? WORKLOADS.find((each) => each.kind === kind) : undefined;
@@ -131,10 +133,13 @@ class WorkloadReader extends ClusterReader {
     ]);
     const pods = [...this.#objectsOf('Pod'), ...selected];
     const keys = new Set(this.#workloads.map(toWorkloadKey));
-    const records = policies.flatMap((policy) => parsePolicy(policy).status?.violations ?? []);
-    const names = new Set(
-      records.filter((record) => keys.has(toWorkloadKey(refOfRecord(record)))).map(({ podName }) => podName),
-    );
+    const records = policies
+      .flatMap((policy) => recordsOf(parsePolicy(policy)))
+      .filter((record) => keys.has(toWorkloadKey(refOfRecord(record))));
+    // A pod that controls other pods may have replaced those with a violation, and no selector finds the new pods.
+    if (records.some((each) => each.workloadKind === 'Pod' && each.workloadName !== each.podName))
+      return undefined;
+    const names = new Set(records.map(({ podName }) => podName));
     for (const { metadata } of pods) names.delete(metadata.name);
     const fetches = [...names]
       .filter((name) => isDnsSubdomain(name))
