@@ -21,13 +21,16 @@ const RULES = {
   rulesByContainer: { app: { executables: { allowed: ['/b', '/a'], otherMountNamespaces: 'deny' } } },
 };
 
-function clusterWithPolicy(metadata: object = {}) {
+/** A workload's own policy from a Helm chart is printed as lines for its template, but such a policy as a whole file. */
+const FOR_ALL_PODS = { allPods: true };
+
+function clusterWithPolicy(metadata: object = {}, binding: object = { autoBind: false }) {
   const cluster = createFakeCluster();
   cluster.put(POLICIES, {
     apiVersion: API_VERSION,
     kind: 'WorkloadPolicy',
     metadata: { name: 'web', ...metadata },
-    spec: { ...RULES, binding: { autoBind: false }, unlistedContainers: 'allow', mode: 'protect' },
+    spec: { ...RULES, binding, unlistedContainers: 'allow', mode: 'protect' },
     status: { phase: 'Ready' },
   });
   return cluster;
@@ -141,7 +144,10 @@ it.each([OF_CONFIG_SYNC, OF_K3S, OF_FLEET])(
       'configsync.gke.io/cluster-name-selector': 'paris',
       'objectset.rio.cattle.io/prune': 'false',
     };
-    const cluster = clusterWithPolicy({ ...marks, annotations: { ...marks.annotations, ...written } });
+    const cluster = clusterWithPolicy(
+      { ...marks, annotations: { ...marks.annotations, ...written } },
+      FOR_ALL_PODS,
+    );
     const [, file = ''] = (await cluster.run('policy monitor web')).stderr.split('commit this file:\n');
     expect(parse(file)).toHaveProperty('metadata', { name: 'web', namespace: 'shop', annotations: written });
   },
@@ -220,7 +226,10 @@ it.each([{ 'helm.sh/hook': 'pre-install', 'helm.sh/hook-weight': '-1' }, {}])(
   'keeps the hook annotations %j in the file to commit, and drops those that Helm added',
   async (hooks) => {
     const annotations = { ...hooks, team: 'shop' };
-    const cluster = clusterWithPolicy({ annotations: { ...annotations, 'meta.helm.sh/release-name': 'a' } });
+    const cluster = clusterWithPolicy(
+      { annotations: { ...annotations, 'meta.helm.sh/release-name': 'a' } },
+      FOR_ALL_PODS,
+    );
     const { stderr } = await cluster.run('policy monitor web');
     const [, file = ''] = stderr.split('commit this file:\n');
     expect(parse(file)).toHaveProperty('metadata.annotations', annotations);
