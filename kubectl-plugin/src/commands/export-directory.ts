@@ -7,8 +7,8 @@ import { describeError } from '@runtime-enforcer/api/base/errors';
 import { WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import { type KubeObject, stringsOf } from '@runtime-enforcer/kube/kube-object';
 import { listManifestFiles, quoteFile } from '../base/input-file.ts';
-import { recordOf } from '../base/kube-types.ts';
-import { readManifests } from '../base/manifest-files.ts';
+import { recordOf, textOf } from '../base/kube-types.ts';
+import { type Manifest, readManifests } from '../base/manifest-files.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { findTool } from '../cluster/git-managers.ts';
@@ -29,6 +29,8 @@ export interface SourceFile {
   readonly file: string;
   /** Whether the file has another spec than the cluster. */
   readonly differs: boolean;
+  /** Whether the file leaves the policy's namespace to Kustomize or to the tool that applies it. */
+  readonly omitsNamespace: boolean;
   /** Why the export must not replace the file, such as `it has comments`. It is undefined if the export may. */
   readonly obstacle: string | undefined;
 }
@@ -83,27 +85,34 @@ export async function findSourceFiles(
 ): Promise<SourceFile[]> {
   const managed = policies.filter((each) => findTool(each) !== undefined);
   if (managed.length === 0) return [];
-  const stored = new Map(managed.map((each) => [titleOfPolicy(each), each]));
+  const files = await readDirectory(directory);
+  const kustomizations = files
+    .flat()
+    .flatMap(({ file, data }) => (KUSTOMIZATION.test(basename(file)) ? [data] : []));
+  const commonNamespace = textOf(recordOf(kustomizations[0])['namespace']);
+  const managedByName = Map.groupBy(managed, ({ kind, metadata }) => `${kind} ${metadata.name}`);
   const sources: SourceFile[] = [];
-  const kustomizations: unknown[] = [];
   const mentions = new Map<KubeObject, number>();
-  // `resolve` keeps a directory that is named `-` from being read as standard input.
-  const path = directory === '-' ? resolve(directory) : directory;
-  for (const file of await listManifestFiles(path).catch(skipUnreadable)) {
-    try {
-      const manifests = await readManifests([file]);
-      for (const { kind, name, namespace, data } of manifests) {
-        if (KUSTOMIZATION.test(basename(file))) kustomizations.push(data);
-        const policy = stored.get(titleOfPolicy({ kind, metadata: { name, namespace } }));
-        if (policy === undefined) continue;
+  for (const manifests of files) {
+    for (const { file, kind, name, namespace: written, data } of manifests) {
+      const omitsNamespace = kind === WORKLOAD_POLICY_KIND && written === '';
+      const namespace = written || commonNamespace;
+      // Without a namespace, the file can be a base that several namespaces share, each with its own changes.
+      const isUnplaced = omitsNamespace && namespace === '';
+      const title = titleOfPolicy({ kind, metadata: { name, namespace } });
+      for (const policy of managedByName.get(`${kind} ${name}`) ?? []) {
+        if (!isUnplaced && titleOfPolicy(policy) !== title) continue;
         // The count comes first, because `specText` throws for a file that has only a part of the policy.
         mentions.set(policy, (mentions.get(policy) ?? 0) + 1);
-        const differs = specText(policy) !== specText(data as KubeObject);
-        const obstacle = manifests.length > 1 ? 'it has other objects too' : await findObstacle(file, policy);
-        sources.push({ policy, file, differs, obstacle });
+        try {
+          const differs = specText(policy) !== specText(data as KubeObject);
+          let obstacle = manifests.length > 1 ? 'it has other objects too' : await findObstacle(file, policy);
+          if (isUnplaced) obstacle ??= 'it names no namespace';
+          sources.push({ policy, file, differs, omitsNamespace, obstacle });
+        } catch (error) {
+          skipUnreadable(error);
+        }
       }
-    } catch (error) {
-      skipUnreadable(error);
     }
   }
   const patches = new Set(kustomizations.flatMap(listPatches));
@@ -115,6 +124,16 @@ export async function findSourceFiles(
     const isOnlyFile = mentions.get(source.policy) === 1;
     return isOnlyFile ? source : { ...source, obstacle: 'another file names that policy too' };
   });
+}
+
+/** Returns the objects of each readable file in a directory. */
+async function readDirectory(directory: string): Promise<(readonly Manifest[])[]> {
+  // `resolve` keeps a directory that is named `-` from being read as standard input.
+  const path = directory === '-' ? resolve(directory) : directory;
+  const files: (readonly Manifest[])[] = [];
+  for (const file of await listManifestFiles(path).catch(skipUnreadable))
+    files.push(await readManifests([file]).catch(skipUnreadable));
+  return files;
 }
 
 /** Returns the paths of the patch files that a `kustomization.yaml` names, relative to its directory. */

@@ -301,6 +301,7 @@ it.each<[string, (text: string) => Record<string, string>]>([
     'it is a patch for Kustomize',
     (text) => ({ 'a.yaml': text, 'kustomization.yaml': 'patches: [{ path: ./a.yaml }]' }),
   ],
+  ['it names no namespace', (text) => ({ 'a.yaml': text.replace('  namespace: shop\n', '') })],
   ['it is not YAML', (text) => ({ 'a.json': JSON.stringify(parse(text)) })],
   ['another file names that policy too', (text) => ({ 'a.yaml': text, 'b.yaml': text })],
   [
@@ -329,6 +330,24 @@ it.each<[string, (text: string) => Record<string, string>]>([
     for (const [name, text] of Object.entries(files))
       expect(await readFile(join(directory.path, name), 'utf8')).toBe(text);
   }
+});
+
+it.each([
+  ['shop', true],
+  ['staging', false],
+])('takes the namespace %s of a file that has none from kustomization.yaml', async (namespace, isUpdated) => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'export-'));
+  const file = join(directory.path, 'policy.yaml');
+  const cluster = clusterWithPolicy(OF_FLUX);
+  await writeFile(file, (await cluster.run('export web')).stdout.replace('  namespace: shop\n', ''));
+  await writeFile(join(directory.path, 'kustomization.yaml'), `namespace: ${namespace}\n`);
+  await cluster.run('policy allow web app /c');
+
+  expect(await cluster.run(`export -d ${directory.path}`)).toMatchObject({ code: 0 });
+  expect(await readdir(directory.path)).toEqual(['kustomization.yaml', 'policy.yaml']);
+  const text = await readFile(file, 'utf8');
+  expect(text.includes('- /c\n')).toBe(isUpdated);
+  expect(text).not.toContain('namespace:');
 });
 
 it('overwrites the file that an export has named, despite its comments, if you name the policy', async () => {

@@ -118,7 +118,7 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   );
   const sources = directory === undefined ? [] : await findSourceFiles(directory, selected);
   const replaced = new Map(
-    sources.flatMap(({ policy, file, obstacle }) => (obstacle === undefined ? [[policy, file]] : [])),
+    sources.flatMap((source) => (source.obstacle === undefined ? [[source.policy, source]] : [])),
   );
   const sourcesByPolicy = Map.groupBy(sources, ({ policy }) => policy);
   const exported = selected.filter((object) => {
@@ -134,9 +134,11 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   }
   const files = exported
     .map((object) => {
-      const file = replaced.get(object);
+      const { file, omitsNamespace = false } = replaced.get(object) ?? {};
       const policy = withoutTracking(object, { dropsHooks: file === undefined });
-      return { policy, file, text: escapeInQuotes(yamlText(toExported(policy))) };
+      const { namespace: _namespace, ...metadata } = policy.metadata;
+      const written = toExported(omitsNamespace ? { ...policy, metadata } : policy);
+      return { policy, file, text: escapeInQuotes(yamlText(written)) };
     })
     .sort((one, other) => compareText(sortKeyOf(one.policy), sortKeyOf(other.policy)));
   if (directory === undefined) {
