@@ -147,6 +147,17 @@ describe('protect WORKLOAD --deny-shells', () => {
     },
   );
 
+  it("does not show how to lift a wider rule if a sidecar's shellCallers would open the shell", async () => {
+    const { cluster } = await startShop('--restrict');
+    await cluster.run('policy set only-images proxy shellCallers+=/app/server --workload deploy/web --wait');
+    await cluster.run(CREATE);
+    for (const line of [PROTECT, 'workloads']) {
+      const printed = await cluster.run(line);
+      expect(printed).toContain('Keep that rule');
+      expect(printed).not.toContain('shells=Allow');
+    }
+  });
+
   it('leaves out a workload that has a policy, or that cannot get one yet', async () => {
     const { cluster } = await startShop();
     const spec = {

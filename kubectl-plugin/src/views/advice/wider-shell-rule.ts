@@ -1,6 +1,8 @@
 // Tells the owner of a policy that denies shells if the policy of the namespace or of the cluster denies them too. A shell
 // command then runs only if both policies list it, so the owner cannot release a new command alone.
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
+import { toProtectingRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { allowsUsualShell } from '@runtime-enforcer/api/policy/shell-access';
 import { indentLine } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { listShellDenying, listWiderRules } from '../../model/wider-policies.ts';
@@ -20,6 +22,14 @@ export function warnOfWiderShellRule(workload: WorkloadDetails, ownMode: PolicyM
   if (wider.length === 0) return [];
   const { kind, namespace, name } = workload.row;
   const problem = `the shells of ${kind} ${namespace}/${name} are also forbidden by ${wider.map(namePolicy).join(' and ')}, so a shell command is allowed only if it is listed there too`;
+  // The own policy has one set of rules, so a sidecar's `shellCallers` from the wider policy applies to the application too.
+  const ownRules = workload.own?.spec.defaultRules?.executables;
+  if (ownRules !== undefined && allowsUsualShell(toProtectingRules(ownRules)))
+    return [
+      {
+        warning: `${problem}. Keep that rule, because the workload's own policy may let the application run any shell command, through shellCallers or a listed command`,
+      },
+    ];
   if (ownMode === 'monitor')
     return [
       {
