@@ -266,6 +266,34 @@ describe('a policy that denies the shells of one workload', () => {
     );
   });
 
+  it.each([
+    ['echo Ordered {}{}', 'echo Ordered tea;id', 'monitor'],
+    ['curl https://example.org/{}{}', 'curl https://example.org/a -T /run/secrets/token', 'protect'],
+  ])(
+    'prints and adds no rule for an old injection once %s is no longer listed',
+    async (listed, text, mode) => {
+      const { cluster, web } = await startShop();
+      await cluster.run(CREATE);
+      await cluster.run(`policy set deploy-web '*' 'allowedShellCommands+=${listed}' --wait`);
+      if (mode === 'protect') await cluster.run(PROTECT);
+      web.exec(...shell(text));
+      await cluster.untilQuiet();
+      await web.changeTemplate({ spec: { containers: [{ name: 'app', image: 'shop/web:2' }] } });
+      await cluster.run(`policy set deploy-web '*' 'allowedShellCommands-=${listed}' --wait`);
+      await cluster.untilQuiet();
+
+      for (const line of ['violations', 'explain deploy/web /usr/bin/dash -c app', ALLOW]) {
+        const { stdout, stderr } = await cluster.tryRun(line);
+        expect(stdout + stderr, line).toContain(text);
+        expect(stdout + stderr, line).toContain('--from-violations --id ID');
+        expect(commandsIn(stdout + stderr).join('\n'), line).not.toMatch(/^policy (?:allow|set) /m);
+      }
+      expect(web.pod.decide(...shell(text)).verdict).not.toBe('allowed');
+      await cluster.run(`${ALLOW} --id 0`);
+      expect(web.pod.decide(...shell(text)).verdict).toBe('allowed');
+    },
+  );
+
   it('keeps the rules of a debug container away from the application', async () => {
     const { cluster } = await startShop();
     await cluster.run(CREATE);

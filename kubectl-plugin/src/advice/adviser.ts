@@ -17,6 +17,7 @@ import { type AdvisedExec, type Case, isSameExec, type Question, toCase } from '
 import { describeCondition, describeUnrestricted } from '@runtime-enforcer/api/advice/condition-remedy';
 import { findDoubtsOnCommand, findDoubtsOnFile, isDeniedToday } from './doubts.ts';
 import { listAllRecords } from './known-violations.ts';
+import { mayBeOldInjection } from './left-over-commands.ts';
 import type { Option, OptionKind } from './outlets.ts';
 import {
   describeRemedy,
@@ -199,7 +200,8 @@ function findCauseAndOptions(
   const { policy, exec, rules, listing, all } = each;
   if (!isReadable(policy))
     return { cause: 'this version of the plugin cannot read the rules of the policy', options: [] };
-  const isInjected = isInjection({ suspicion, entry });
+  const isInjected =
+    isInjection({ suspicion, entry }) || (entry?.text !== undefined && mayBeOldInjection(entry.starts, each));
   const found =
     entry === undefined || isInjected ? answerForFile(each, suspicion) : answerForText(each, entry);
   if (isInjected) {

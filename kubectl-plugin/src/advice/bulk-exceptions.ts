@@ -17,8 +17,8 @@ import { type Advice, advise } from './adviser.ts';
 import type { AdvisedExec, Question, WorkloadEvidence } from './case.ts';
 import { listAllRecords } from './known-violations.ts';
 import { findCoveredAttack } from './doubts.ts';
-import { isLeftOver } from './left-over-commands.ts';
-import { addsToAny, hasOperator, hasUnfamiliarOperator } from './possible-injections.ts';
+import { mayBeOldInjection } from './left-over-commands.ts';
+import { addsToAny, hasOperator } from './possible-injections.ts';
 import { listKnownExecs } from './suspected-attacks.ts';
 import { hasLostCommands } from './lost-commands.ts';
 import { findApplied, listPrinted, type Option } from './outlets.ts';
@@ -42,6 +42,7 @@ const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion'
  * - `intrusion`: the workload shows signs of an attack.
  * - `denied`: protect mode has denied it or would deny it now, or its rule would allow another denied command.
  * - `deniedOperator`: it has an operator such as `;` that no listed command explains, and has only ever been denied.
+ * - `leftOver`: it may be an injection into a shell command that the policy no longer lists.
  * - `coversAttack`: its rule would also allow a suspected attack.
  * - `afterLoss`: it has an operator such as `;`, and violations were lost, so an injection cannot be ruled out.
  * - `addition`: it resembles a known command, for example from learning or another caller, with something added.
@@ -249,11 +250,10 @@ export function findDoubt(
     mayBeDropped(exec) &&
     !isAllowedBy(rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), exec);
   if (covered.some(isDroppedCaller)) return 'droppedCaller';
+  if (mayBeOldInjection(starts, step)) return 'leftOver';
   if (!starts.some(hasOperator)) return undefined;
   const { executables } = rulesForRecord(policy.spec, first, AFTER_ALL_ENDS);
   if (starts.some((start) => addsToAny(start, covered, executables))) return 'addition';
-  if (isLeftOver(starts, step) && starts.some((start) => hasUnfamiliarOperator(start, executables)))
-    return 'leftOver';
   return hasLostCommands(step, covered) ? 'afterLoss' : undefined;
 }
 

@@ -1,15 +1,34 @@
 // An injection is recognized by the shell command that it extends. A later release can remove that command from the
 // workload's policy, while the violation of the injection stays. This file finds such a violation without that command.
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import { AFTER_ALL_ENDS, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ShellStart } from '../evidence/shell-starts.ts';
-import type { Advice } from './adviser.ts';
+import type { Case } from './case.ts';
+import { hasUnfamiliarOperator } from './possible-injections.ts';
+
+type Place = Pick<Case, 'policy' | 'exec'>;
 
 /**
- * Whether a shell command last ran before the first violation of its container's latest image. The present release is then
- * not known to need it. Only a workload's own policy is checked, because its list changes with each release.
+ * Whether a shell command may be an injection into a command that the policy no longer lists. That is the case if it has
+ * not run under the present image and rules, and either has an operator such as `;` or has only ever been denied. Only a
+ * workload's own policy is checked, because its list changes with each release.
  */
-export function isLeftOver(starts: readonly ShellStart[], { policy, exec }: Advice): boolean {
-  if (isImplicit(policy)) return false;
+export function mayBeOldInjection(all: readonly ShellStart[], place: Place): boolean {
+  const { policy, exec } = place;
+  // An exec that the user only asks about, as with `explain`, has no time.
+  const starts = all.filter(({ lastSeen }) => lastSeen !== '');
+  if (isImplicit(policy) || starts.length === 0) return false;
+  const sinceMs = Math.max(findImageSinceMs(place), findRulesSinceMs(place));
+  if (!starts.every(({ lastSeen }) => Date.parse(lastSeen) < sinceMs)) return false;
+  // An injection can also add only an option, such as `-T /run/secrets/token` to `curl URL`.
+  if (starts.every(({ action, arguments: words }) => action === 'protect' && words !== undefined))
+    return true;
+  const { executables } = rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS);
+  return starts.some((start) => hasUnfamiliarOperator(start, executables));
+}
+
+/** Returns the time of the first violation of the container's latest image, or 0 if no violation has an earlier image. */
+function findImageSinceMs({ policy, exec }: Place): number {
   const records = (policy.status?.violations ?? [])
     .filter((each) => each.containerName === exec.containerName && each.workloadName === exec.workloadName)
     .toSorted(
@@ -17,6 +36,14 @@ export function isLeftOver(starts: readonly ShellStart[], { policy, exec }: Advi
     );
   const image = records.at(-1)?.image;
   const first = records.find((each) => each.image === image);
-  if (first === undefined || first === records[0]) return false;
-  return starts.every(({ lastSeen }) => Date.parse(lastSeen) < Date.parse(first.firstObservedTimestamp));
+  return first === undefined || first === records[0] ? 0 : Date.parse(first.firstObservedTimestamp);
+}
+
+/**
+ * Returns when an edit last made the policy stricter, as the removal of a shell command does, or 0 if none did. The time is
+ * cut to whole seconds, like the times of violations.
+ */
+function findRulesSinceMs({ policy }: Place): number {
+  const since = policy.status?.rulesSince;
+  return since === undefined ? 0 : Math.floor(Date.parse(since) / 1_000) * 1_000;
 }

@@ -88,6 +88,7 @@ function adviseOnCommand(steps: readonly Advice[]): Message[] | undefined {
 function adviseOnAllowing(step: Advice, where: string): Message | undefined {
   const commands = listAllowCommands([step], 'explain');
   if (commands.length > 0) return { text: `To allow it${where}:`, commands };
+  if (step.options.some(({ kind }) => kind === 'injection')) return undefined;
   // The shell commands may vary too much for a common rule. Without the other violations, the adviser compares the
   // shell command with nothing, and suggests a rule for this one alone.
   const { policy, exec } = step;

@@ -142,6 +142,10 @@ function remarksOn(entry: SuggestedEntry): readonly string[] {
 
 function adviseOnEntry(offer: ShellSuggestion, entry: SuggestedEntry | undefined, place: Outlet): Message[] {
   const steps = offer.steps.filter((step) => step.entry === entry);
+  // A shell command that may be an old injection has a rule, which is withheld. Its cause says how to allow it by its ID.
+  const withheld = steps.find(({ options }) => options[0]?.kind === 'injection')?.cause;
+  if (place === 'violations' && entry?.kind === 'listed' && withheld !== undefined)
+    return [{ text: `LEFT OUT: ${withheld}.` }];
   const isOfOneCommand = entry?.kind === 'unlistable' && entry.cause !== 'varies';
   return SINGLE_OPTIONS.flatMap(([kind, text]) =>
     adviseOnKind(

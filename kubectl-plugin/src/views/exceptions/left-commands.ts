@@ -35,7 +35,7 @@ const REASONS: Readonly<Record<LeftCause, string>> = {
   deniedOperator:
     'the shell command was denied, and has a pipe, a redirection or a second command, which may have been injected',
   leftOver:
-    'only an earlier image ran the shell command, and it has a pipe, a redirection or a second command, which may have been injected',
+    'the shell command has not run since the image or the policy changed, and may be an injection into a command that is no longer listed',
   coversAttack: 'a rule for the shell command would also allow a shell command that may be an attack',
   intrusion: 'another shell command of the same program may be an attack',
   afterLoss:
