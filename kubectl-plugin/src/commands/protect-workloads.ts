@@ -131,7 +131,7 @@ function findRequestedStep(workload: Candidate, request: ProtectRequest): Worklo
     });
   const step = request.deniesShells
     ? findShellStep(workload, request)
-    : findStep(workload, request.mode, request);
+    : findStep(workload, request.mode, { ...request, namespace: workload.namespace });
   if (step?.kind !== 'automatic' || !request.spared.includes(row.namespace)) return step;
   const { restricts, ignoresGaps, deniesShells, records } = request;
   const mode = isDenying(workload) ? undefined : request.mode;

@@ -48,6 +48,11 @@ async function previewAll({ cluster, write }: DrawnCluster): Promise<Preview[]> 
     expect(code, stderr).toBe(0);
     previews.push(toPreview(line, listWarnings(stderr)));
   }
+  if (write.workloadLine !== undefined) {
+    const { code, stdout, stderr } = await cluster.tryRun(`${write.workloadLine} --dry-run`);
+    if (code === 0) previews.push(toPreview(write.workloadLine, listWarnings(stderr)));
+    else expect([code, stdout], stderr).toEqual([3, expect.stringContaining('protect mode would deny')]);
+  }
   if (write.file !== undefined) {
     await using directory = await mkdtempDisposable(join(tmpdir(), 'policies-'));
     const path = join(directory.path, 'policy.json');

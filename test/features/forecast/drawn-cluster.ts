@@ -29,6 +29,8 @@ export interface DrawnExec {
 /** The ways to make one write. */
 export interface DrawnWrite {
   readonly lines: readonly string[];
+  /** A further command, which makes the same write unless it leaves its workload out for a violation. */
+  readonly workloadLine?: string;
   readonly actions: readonly Action[];
   /** The policy as a file with the change, for `policy diff`. */
   readonly file?: object;
@@ -128,7 +130,7 @@ class Drawing {
       () => this.#prepareSwitch('first'),
       () => this.#prepareSwitch('first'),
       () => this.#prepareSwitch('afterPause'),
-      () => (own === undefined ? this.#prepareSwitch('afterPause') : this.#prepareOwnSwitch(own)),
+      () => (own === undefined ? this.#prepareSwitch('afterPause') : this.#prepareOwnSwitch(own, web)),
       () => this.#prepareEnd('exception'),
       () => this.#prepareEnd('temporary'),
       () => this.#prepareRemoval(),
@@ -273,9 +275,12 @@ class Drawing {
   }
 
   /** Switches a workload's own policy, which was written by hand or promoted. */
-  #prepareOwnSwitch(name: string): Promise<DrawnWrite> {
+  #prepareOwnSwitch(name: string, workload: MemoryWorkload): Promise<DrawnWrite> {
+    const isShared =
+      this.#cluster.pods().some(({ object }) => object.metadata.name.startsWith('sandbox')) && name === 'own';
     return Promise.resolve({
       lines: [`policy protect ${name}`],
+      ...(!isShared && { workloadLine: `protect ${workload.kind}/${workload.name} --mode protect` }),
       actions: [{ kind: 'setMode', namespace: 'shop', name, mode: 'protect' }],
       file: toProtectingFile(this.#cluster.policy(name) ?? expect.fail('no policy')),
     });

@@ -251,6 +251,59 @@ describe('an entrypoint', () => {
   });
 });
 
+describe.each(['', '--deny-shells'])('`protect WORKLOAD --mode protect %s`', (option) => {
+  const PROTECT = `protect deploy/web --mode protect --yes ${option}`;
+
+  async function startWeb(probe?: readonly string[]) {
+    const cluster = await startCluster({ learning: option === '' });
+    const container = { name: 'app', image: 'web:1' };
+    const web = await cluster.deploy('web', { containers: [container] });
+    await cluster.untilQuiet();
+    await cluster.run(`protect deploy/web --yes ${option || '--ignore-gaps'}`);
+    if (probe !== undefined) {
+      const containers = [{ ...container, livenessProbe: { exec: { command: [...probe] } } }];
+      await web.changeTemplate({ spec: { containers } });
+    }
+    await cluster.untilQuiet();
+    return { cluster, web };
+  }
+
+  it.each([
+    ['a shell of kubectl exec', '/usr/bin/bash', undefined, 0],
+    ['a shell of kubectl exec beside a probe', '/usr/bin/bash', ['/app/server'], 0],
+    ['the shell of a probe', '/usr/bin/bash', ['/usr/bin/bash', '-c', 'true'], 3],
+    ['another program of kubectl exec', '/usr/bin/curl', undefined, 3],
+  ])('after %s', async (_, path, probe, exitCode) => {
+    const { cluster, web } = await startWeb(probe);
+    // The policy of `--deny-shells` would allow these programs in `kubectl exec`.
+    if (option !== '') await cluster.run(`policy set deploy-web '*' denied+=${path} --wait`);
+    const exec: Start = [path, { caller: RUNTIME }];
+    web.exec(...exec);
+    await cluster.untilQuiet();
+    expect(await cluster.run(PROTECT, { exitCode })).toContain(path);
+    expect(web.exec(...exec)).toBe(exitCode === 0 ? 'denied' : 'reported');
+  });
+
+  it('returns from monitor mode despite a program that was denied before, but not despite a new one', async () => {
+    const { cluster, web } = await startWeb();
+    await cluster.run(PROTECT);
+    async function pauseAndRun(...exec: Start): Promise<void> {
+      expect(web.exec(...MINER)).toBe('denied');
+      await cluster.untilQuiet();
+      await cluster.run('unprotect deploy/web --mode monitor --yes');
+      await cluster.advance('1m');
+      expect(web.exec(...exec)).toBe('reported');
+      await cluster.untilQuiet();
+    }
+    await pauseAndRun(...MINER);
+    expect(await cluster.run(PROTECT)).toContain(MINER[0]);
+    await pauseAndRun(...SCRIPT);
+    const output = await cluster.run(PROTECT, { exitCode: 3 });
+    expect(output).toContain(`protect mode would deny ${SCRIPT[0]} `);
+    expect(output).not.toContain(MINER[0]);
+  });
+});
+
 it('says how to stop the denials if `unprotect` may not unbind a workload', async () => {
   const cluster = await startCluster({ learning: true });
   const calico = await deployCalico(cluster);

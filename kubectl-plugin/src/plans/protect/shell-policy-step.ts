@@ -64,7 +64,7 @@ export function findShellStep(
  */
 function continueWith(
   policy: WorkloadPolicy,
-  workload: WorkloadDetails,
+  workload: WorkloadDetails & { readonly namespace: Namespace },
   request: ShellRequest,
 ): WorkloadStep {
   const { name } = policy.metadata;
@@ -75,7 +75,7 @@ function continueWith(
       kind: 'record',
       policy: name,
     });
-  const step = findStep(workload, request.mode);
+  const step = findStep(workload, request.mode, { namespace: workload.namespace });
   if (step !== undefined || request.mode === 'protect') return step;
   return manual(`the workload already has the policy ${name}, which denies shells`, show);
 }

@@ -419,7 +419,10 @@ function changePolicy(connection: Connection, entry: Entry): readonly PlanStep[]
   const policy = objectAt(connection, POLICIES, entry.step.policy);
   function change(object: KubeObject): KubeObject {
     const startsDenying = has(entry, 'protect') && toModeOf(entry)(object) !== undefined;
-    if (startsDenying && findActiveDenials(withReadStatus(policyOf(object))).length > 0)
+    if (
+      startsDenying &&
+      findActiveDenials(withReadStatus(policyOf(object)), entry.workload.namespace).length > 0
+    )
       throw new PluginError(
         'the policy has reported a violation since the plan was made, so it stays in monitor mode',
       );

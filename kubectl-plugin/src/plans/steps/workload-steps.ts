@@ -5,6 +5,7 @@ import { plugin } from '../../base/command.ts';
 import { type Prose, prose } from '../../base/prose.ts';
 import { restrictPolicy } from '../../review/policy-restriction.ts';
 import { describeFile } from '../../forecast/denial-causes.ts';
+import { isSessionShell } from '../../forecast/exec-roles.ts';
 import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -85,6 +86,8 @@ interface StepOptions {
   readonly restricts?: boolean;
   /** A workload whose entrypoint would be denied is left out, unless the user has accepted that in its namespace. */
   readonly accepted?: Accepted | undefined;
+  /** Set by the commands for {@link findActiveDenials}. A suggested step has none, and so waits for every violation. */
+  readonly namespace?: Namespace;
 }
 
 /** Returns whether the selector matches the labels of the workload object itself, and not those of its pods. */
@@ -245,9 +248,18 @@ function findUnbindStep(workload: WorkloadDetails, own: WorkloadPolicy): Workloa
 /**
  * Returns the executables in a policy's unacknowledged violations that protect mode would deny. Acknowledged violations
  * are left out, because the user has already reviewed them. Execs that only a temporary exception allows are included.
+ * @param namespace if given, a shell of `kubectl exec` and a program that was denied before a switch to monitor mode
+ *   are left out too, because the review of the change only warns of them
  */
-export function findActiveDenials(policy: WorkloadPolicy): readonly string[] {
-  const active = forecastViolations(policy).filter(({ isAcknowledged }) => isAcknowledged !== true);
+export function findActiveDenials(policy: WorkloadPolicy, namespace?: Namespace): readonly string[] {
+  const change = toSpecChange(policy, { ...policy.spec, mode: 'protect' });
+  const isExcused = (denial: Denial): boolean =>
+    namespace !== undefined &&
+    ((denial.source === 'violation' && isSessionShell(namespace, denial.exec)) ||
+      wasDeniedBefore(denial, change));
+  const active = forecastViolations(policy).filter(
+    (each) => each.isAcknowledged !== true && !isExcused(each),
+  );
   return [...new Set(active.map(describeFile))];
 }
 
@@ -371,7 +383,7 @@ function findRolloutStep(
   return hasOldPods || (progress.isReported && isRolling) ? automatic(['wait'], metadata.name) : undefined;
 }
 
-function findProtectStep(workload: WorkloadDetails, { accepted }: StepOptions): WorkloadStep {
+function findProtectStep(workload: WorkloadDetails, { accepted, namespace }: StepOptions): WorkloadStep {
   const { row, own } = workload;
   if (own === undefined || own.spec.mode === 'protect') return undefined;
   const { metadata } = own;
@@ -383,7 +395,7 @@ function findProtectStep(workload: WorkloadDetails, { accepted }: StepOptions): 
       : 'the nodes have not confirmed the policy yet';
     return manual(reason, { kind: 'showPolicy', policy: metadata.name });
   }
-  const denied = findActiveDenials(own);
+  const denied = findActiveDenials(own, namespace);
   if (denied.length > 0)
     return manual(prose`protect mode would deny ${shortList(denied, plugin`violations`)}`, {
       kind: 'violations',

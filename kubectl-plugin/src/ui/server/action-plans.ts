@@ -237,7 +237,7 @@ async function planSelection(
     decide: (workload) =>
       deniesShells
         ? findShellStep(workload, { mode, records: false })
-        : findStep(workload, mode, { accepted }),
+        : findStep(workload, mode, { accepted, namespace: workload.namespace }),
     result: RESULTS[mode],
     parallel: DEFAULT_PARALLEL,
     previewsBindings: true,
