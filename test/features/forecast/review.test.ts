@@ -78,6 +78,30 @@ describe('a privileged DaemonSet', () => {
     await cluster.run(line);
   });
 
+  it.each(['namespace shop', 'cluster'])(
+    'is not excused by an exception that allows nothing, after `protect %s`',
+    async (scope) => {
+      const cluster = await startCluster();
+      await deployCalico(cluster);
+      await monitor(cluster, scope);
+      const protect = `protect ${scope} --mode protect`;
+      await cluster.run("policy set only-images '*' violationArguments=Record --wait");
+      await expect(cluster.run(protect)).rejects.toThrow(UNSEEN);
+      await cluster.run(`${protect} --enforce-privileged shop`);
+      for (const words of [
+        'denied+=/usr/bin/nc',
+        'denied+=/usr/bin/apt',
+        'denied+=/bin/su --workload ds/calico',
+      ]) {
+        const line = `policy set only-images '*' ${words} --wait`;
+        await expect(cluster.run(line)).rejects.toThrow(UNSEEN);
+        await cluster.run(`${line} --enforce-privileged shop`);
+      }
+      await cluster.run(`policy allow only-images node ${SCRIPT[0]} --workload ds/calico --wait`);
+      await cluster.run("policy set only-images '*' denied+=/usr/bin/curl");
+    },
+  );
+
   it.each(['image', 'pod'])(
     'only warns of an acknowledged program that a new %s has not run',
     async (renewed) => {

@@ -2,7 +2,9 @@
 // start. A running pod then shows no violation, but its successor would be denied, and the node would have no network.
 import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
 import { listUnseenStarts } from '@runtime-enforcer/api/learning/learning-coverage';
+import { areRulesStricter } from '@runtime-enforcer/api/policy/changes/narrowing';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { AFTER_ALL_ENDS, resolveRules, withSettings } from '@runtime-enforcer/api/policy/effective-rules';
 import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { type Pod, toMs } from '../../base/kube-types.ts';
@@ -56,14 +58,25 @@ function isLearnedFromStart({ container, applied, earlier, change, rulesSinceMs 
   return !listUnseenStarts(policy.spec, learned).includes(container);
 }
 
-/** Whether somebody has written an exception for this DaemonSet, and so has looked at what it needs. */
-function hasException(workload: Workload, { applied, change }: Enforcement): boolean {
+/**
+ * Whether somebody has written an exception that only allows this DaemonSet more, and so has looked at what it needs. An
+ * exception that forbids something does not count, because a cluster policy also stores stricter rules as exceptions.
+ */
+function hasException(workload: Workload, { container, applied, change }: Enforcement): boolean {
   const { namespace } = workload;
   // An exception without a namespace, a workload and an image says nothing about this DaemonSet.
   const isMeant = (each: PolicyException): boolean =>
     each.namespace === undefined ? (each.workload ?? each.image) !== undefined : each.namespace === namespace;
   const cluster = change?.cluster?.after;
-  const { spec } = cluster === undefined ? applied.policy : toPolicyCopy(cluster, namespace);
+  const { spec } =
+    cluster === undefined
+      ? applied.policy
+      : toPolicyCopy({ ...cluster, spec: { ...cluster.spec, exceptions: [] } }, namespace);
+  const usual = resolveRules({ ...spec, exceptions: [] }, { container }, AFTER_ALL_ENDS);
+  const onlyAllows = ({ mode, executables = {} }: PolicyException): boolean => {
+    const rules = withSettings(usual, executables);
+    return !areRulesStricter(usual, rules) && (mode === 'monitor' || areRulesStricter(rules, usual));
+  };
   const exceptions = ((cluster ?? applied.policy).spec.exceptions ?? []).filter(isMeant);
-  return exceptionsOf({ ...spec, exceptions }, toTraces(workload, [])).length > 0;
+  return exceptionsOf({ ...spec, exceptions }, toTraces(workload, [])).some(onlyAllows);
 }
