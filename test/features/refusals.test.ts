@@ -49,6 +49,7 @@ describe('an allow-list that may lack the entrypoint', () => {
         expect(code).toBe(1);
         expect(stderr).toContain('learning did not see the start of container app');
       }
+      await cluster.run(`${PROMOTE} --mode protect --dry-run`, { exitCode: 1 });
       const action = { kind: 'promote', namespace: 'shop', name: 'sts-db', mode: 'protect' } as const;
       expect(await previewOnPage(cluster, action)).toContain('did not see the start');
       expect(await cluster.run('export --proposals --mode protect')).toContain('mode: protect');

@@ -159,12 +159,13 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
 
 /** Reviews the changes of a plan, and throws the refusal unless a dry run is to report it. */
 async function reviewPlan({ changes, decide, notes = [] }: Plan, options: ApplyOptions): Promise<Review> {
-  const refuses = options.dryRun === 'none' || (options.refusesDryRun ?? changes?.failsPreview) === true;
+  const refuses = options.dryRun === 'none' || options.refusesDryRun === true;
   // The plan that `decide` returns is reviewed too, and the warnings are printed then.
   if (changes === undefined || (decide !== undefined && !refuses))
     return { warnings: [], refusal: undefined };
   const { warnings, refusal } = await reviewChanges(changes, options);
-  if (refusal !== undefined && refuses) throw refusal;
+  if (refusal !== undefined && (refuses || refusal.harms.some((harm) => harm === changes.failsPreview)))
+    throw refusal;
   const printed = new Set(notes.filter(isWarning).map(({ warning }) => toKey(warning)));
   return { warnings: warnings.filter(({ warning }) => !printed.has(toKey(warning))), refusal };
 }

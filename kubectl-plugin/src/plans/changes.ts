@@ -21,8 +21,8 @@ export interface Changes {
   readonly isPause?: boolean;
   /** Returns advice that fits the command better than the general advice of a refusal. */
   readonly advise?: (harm: HarmKind, namespaces: readonly string[]) => Advice | undefined;
-  /** Set if a refusal also fails a dry run, which otherwise only reports it. */
-  readonly failsPreview?: boolean;
+  /** A refusal for this harm also fails a dry run, which otherwise only reports a refusal. */
+  readonly failsPreview?: HarmKind | undefined;
 }
 
 /** A WorkloadPolicy before and after a write. A change of a cluster policy is declared as one such value for each copy. */

@@ -28,10 +28,13 @@ export interface Advice {
 export class RefusalError extends PluginError {
   /** What the user must accept so that the same plan is not refused. */
   readonly needed: Accepted;
+  /** The harms for which the plan is refused. */
+  readonly harms: readonly HarmKind[];
 
-  constructor(problem: string, remedy: Message, needed: Accepted) {
+  constructor(problem: string, remedy: Message, needed: Accepted, harms: readonly HarmKind[]) {
     super(problem, remedy);
     this.needed = needed;
+    this.harms = harms;
   }
 }
 

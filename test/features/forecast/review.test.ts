@@ -2,7 +2,7 @@
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { describe, expect, it } from 'vitest';
@@ -232,6 +232,26 @@ describe('an entrypoint', () => {
       expect(output).toContain('/opt/start');
       expect(output).not.toContain(STOPPED);
     }
+  });
+
+  it('fails `promote`, but not its dry run, if the workload already names the policy', async () => {
+    const cluster = await startCluster({ learning: true });
+    const web = await cluster.deploy('web', {
+      containers: [{ name: 'app', image: 'web:1', command: ['/data/start'], ...ON_VOLUME }],
+      podSpec: VOLUMES,
+    });
+    web.exec('/usr/bin/id');
+    await cluster.untilQuiet();
+    await cluster.run('proposal deny deploy-web app /data/start');
+    await cluster.request({
+      method: 'PATCH',
+      path: '/apis/apps/v1/namespaces/shop/deployments/web',
+      patchType: 'application/merge-patch+json',
+      body: { spec: { template: { metadata: { labels: { [POLICY_LABEL]: 'deploy-web' } } } } },
+    });
+    const line = 'promote deploy-web --mode protect';
+    await expect(cluster.run(line)).rejects.toThrow(`${STOPPED}: /data/start`);
+    expect(await cluster.run(`${line} --dry-run`)).toContain(`${STOPPED}: /data/start`);
   });
 
   it('is forbidden by `policy set` only with --enforce-entrypoints', async () => {

@@ -71,6 +71,7 @@ export function findRefusal(
 ): RefusalError | undefined {
   if (changes.isPause === true || yes === 'given') return undefined;
   const problems: string[] = [];
+  const kinds: HarmKind[] = [];
   const advice: Advice[] = [];
   const needed: Partial<Record<Override, string[]>> = {};
   for (const { kind, override, describe, advise } of REFUSALS) {
@@ -81,6 +82,7 @@ export function findRefusal(
     if (refused.length === 0) continue;
     const namespaces = listNamespaces(refused);
     const where = toNamespaceWords(namespaces.length === 1 ? namespaces[0] : undefined);
+    kinds.push(kind);
     problems.push(describe([...new Set(refused.map(({ subject }) => subject))].join(', ')));
     advice.push(changes.advise?.(kind, namespaces) ?? advise(where));
   }
@@ -101,6 +103,7 @@ export function findRefusal(
     first.lead === undefined ? problem : `${first.lead}, because ${problem}`,
     { text: `${first.text} ${insistence}`, onPage: first.onPage ?? first.text, commands: first.commands },
     needed,
+    kinds,
   );
 }
 

@@ -133,7 +133,11 @@ export async function planPromotion(
   return {
     notes,
     findings,
-    changes: toChanges(connection, title, proposal, policy),
+    changes: {
+      ...toChanges(connection, title, proposal, policy),
+      // Scripts rely on the exit code of `promote --mode protect --dry-run` to find a start that learning has missed.
+      failsPreview: promotion.mode === 'protect' ? 'unseenEntrypoint' : undefined,
+    },
     question:
       hasGaps && mode === 'protect'
         ? [
@@ -176,7 +180,6 @@ function toChanges(
     policies: [{ before: undefined, after: policy, proposal }],
     bindings: bindsInProtectMode ? [{ namespace, workload, policy: policy.metadata.name }] : [],
     advise: (harm) => (harm === 'unseenEntrypoint' ? advice : undefined),
-    failsPreview: true,
   };
 }
 
