@@ -364,6 +364,22 @@ it('says how to stop the denials if `unprotect` may not unbind a workload', asyn
   expect(calico.exec(...MINER)).toBe('reported');
 });
 
+it.each([undefined, 'only-images'])(
+  'needs no review in `unprotect namespace`, because the default policy already applies to a pod with the label %s',
+  async (policy) => {
+    const cluster = await startMonitoring();
+    const defaultRules = { executables: { imageFiles: 'All', drift: 'Deny' } };
+    await cluster.apply(
+      toPolicy('fallback', { mode: 'protect', defaultRules, binding: { namespaceDefault: true } }),
+    );
+    const web = await cluster.deploy('web', policy === undefined ? {} : { policy });
+    await cluster.untilQuiet();
+    expect(web.exec(...MINER)).toBe('denied');
+    await cluster.run('unprotect namespace shop --yes --wait');
+    expect(web.exec(...MINER)).toBe(policy === undefined ? 'denied' : 'reported');
+  },
+);
+
 it('warns in `bind` of pods under gVisor, unless the policy is in monitor mode', async () => {
   const cluster = await startCluster();
   await cluster.deploy('web', { runtimeClassName: 'gvisor' });

@@ -6,6 +6,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { observeServerTime } from '../../../kubectl-plugin/src/base/cluster-clock.ts';
 import type { FakeClock } from './fake-clock.ts';
 import { type LaterField, withLaterField } from './later-release.ts';
+import { ReviewGuard } from './review-guard.ts';
 import { PLUGIN_MANAGER } from '@runtime-enforcer/api/resources/api-names';
 
 export interface RunOptions {
@@ -31,9 +32,9 @@ export function runCommand(
   words: readonly string[],
   { answer, user = 'alice', interruption, skewMs = 0, laterField, widths }: RunOptions,
 ): Promise<PluginResult> {
-  function connect(warn: (text: string) => void): ApiClient {
+  function connect(guard: ReviewGuard, warn: (text: string) => void): ApiClient {
     const client = asRealClient(
-      new ApiConnection(api.connect({ username: user, onWarning: warn }), clock),
+      guard.watch(new ApiConnection(api.connect({ username: user, onWarning: warn }), clock)),
       clock,
     );
     return laterField === undefined ? client : withLaterField(client, laterField);
@@ -41,8 +42,14 @@ export function runCommand(
   async function run(): Promise<PluginResult> {
     // A new process knows only the time of its machine.
     observeServerTime(Date.now(), 0);
+    using guard = new ReviewGuard(api);
     try {
-      return await runPlugin(words, { connect, answer, interruption, widths });
+      return await runPlugin(words, {
+        connect: (warn) => connect(guard, warn),
+        answer,
+        interruption,
+        widths,
+      });
     } finally {
       observeServerTime(Date.now(), 0);
     }

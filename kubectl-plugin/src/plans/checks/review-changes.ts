@@ -1,5 +1,6 @@
 // Reviews the changes that a plan declares. It reads the affected namespaces once, forecasts the denials once, and runs
 // every check on the result. Only `applyPlan` and `policy diff` call it.
+import { channel } from 'node:diagnostics_channel';
 import { isDeepStrictEqual } from 'node:util';
 import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
@@ -42,6 +43,9 @@ const EVIDENCE: Needs = {
   agents: 'installed',
 };
 
+/** Announces each review, so that the feature tests can fail for a command that makes a change without one. */
+const REVIEWS = channel('runtime-enforcer:review');
+
 export interface Review {
   readonly warnings: readonly Warning[];
   readonly refusal: RefusalError | undefined;
@@ -52,6 +56,7 @@ export interface Review {
  * nothing for a change of a policy that only allows more, or that leaves the policy in monitor mode.
  */
 export async function reviewChanges(changes: Changes, overrides: Overrides = {}): Promise<Review> {
+  REVIEWS.publish(changes);
   const { reader, policies: declared = [] } = changes;
   const policies = declared.filter(mayDenyMore);
   const input = { reader, policies, namespaces: await readChanged(changes, policies) };
