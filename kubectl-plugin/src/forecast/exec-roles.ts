@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { hookCommands, containersOf, isProgramOf } from '@runtime-enforcer/api/learning/hook-command';
 import { listablePath, mayBeDropped, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { type ViolationRecord, violationVariant } from '@runtime-enforcer/api/resources/violation';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
 import { attributeExec } from '@runtime-enforcer/api/status/violations/exec-attribution';
 import type { Pod } from '../base/kube-types.ts';
@@ -107,6 +107,8 @@ export function isSessionShell(namespace: Namespace, record: ViolationRecord): b
   const { executablePath, containerName, origin, caller } = record;
   const workload = namespace.workloadOfRecord(record);
   if (namespace.areWorkloadsHidden || origin !== 'exec' || mayBeDropped(record)) return false;
+  // Such a record counts all callers together, and names only the latest. The application may have been an earlier one.
+  if (record.occurrences > 1 && violationVariant(record).length === 0) return false;
   if (!hasShellName(executablePath, 'restricted') || isNamedByHook(workload, record)) return false;
   // The runtime starts only probes, hooks and the command of `kubectl exec`. With the reason `Command` and without its
   // arguments, the shell may still be that of a probe.

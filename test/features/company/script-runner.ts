@@ -51,11 +51,13 @@ const POSTGRES = '/usr/lib/postgresql/bin/postgres';
 /** Calico copies this script at each start. */
 const CALICO_SCRIPT: Start = ['/etc/service/enabled/felix/run', { fileState: 'Created', isForked: true }];
 const HONEST = shell('date', { isForked: true });
+/** No probe or hook names this shell, so it stands for `kubectl exec`, which must not stop a script. */
+const DEBUG_SHELL = shell('test -e /tmp/ready', { caller: RUNTIME });
 /** What an application may do for the first time after it was learned. The plugin cannot allow all of these unasked. */
 const NEW_TASKS: readonly Start[] = [
   ['/usr/bin/gzip', { isForked: true }],
   HONEST,
-  shell('test -e /tmp/ready', { caller: RUNTIME }),
+  DEBUG_SHELL,
   ['/tmp/libnetty_transport_native_epoll_x86_641234567890.so', { fileState: 'Created', loadedAs: 'Library' }],
 ];
 const WGET = '/usr/bin/wget';
@@ -168,8 +170,11 @@ class ScriptRunner {
       query: { fieldManager: 'git' },
     } as const;
     const edited = file.replace(new RegExp(`^ *- ${WGET}\n`, 'm'), '');
-    for (const text of random.below(2) === 0 ? [file, edited] : [edited])
-      await cluster.request({ ...sync, body: parse(text) as unknown });
+    const first = random.below(2) === 0 ? file : edited;
+    await cluster.request({ ...sync, body: parse(first) as unknown });
+    // A path that the first file already lacks stays until the policy is handed over.
+    if (first === edited) await cluster.run('policy handover deploy-reports --yes');
+    await cluster.request({ ...sync, body: parse(edited) as unknown });
     await cluster.untilQuiet();
     if (reports.pod.decide(WGET).verdict !== 'denied')
       story.report('No gain', WGET, 'stays allowed after git has removed it');
@@ -201,7 +206,7 @@ class ScriptRunner {
     await cluster.untilQuiet();
     if (!(await this.#run(chain))) return;
     for (const task of tasks) {
-      if (workload.pod.decide(...task).verdict === 'denied')
+      if (task !== DEBUG_SHELL && workload.pod.decide(...task).verdict === 'denied')
         story.report('Safe', task[0], `is denied after: ${chain.join(' && ')}`);
     }
   }
