@@ -17,6 +17,8 @@ export interface Changes {
   readonly bindings?: readonly BindingChange[];
   /** The namespaces that the planner has read with `EVERYTHING`. The review does not read them again. */
   readonly namespaces?: readonly Namespace[];
+  /** The incomplete violations about which the plan's own preview warns. The review does not warn of them again. */
+  readonly explained?: ReadonlySet<object>;
   /** Set if the plan starts or ends a monitor mode that has an end time. The review then only warns. */
   readonly isPause?: boolean;
   /** Returns advice that fits the command better than the general advice of a refusal. */

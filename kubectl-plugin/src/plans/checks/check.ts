@@ -4,13 +4,13 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Warning } from '../../base/terminal.ts';
 import type { Denial } from '../../forecast/forecast.ts';
 import type { Namespace } from '../../model/namespace.ts';
-import type { BindingChange, PolicyChange } from '../changes.ts';
+import type { BindingChange, Changes, PolicyChange } from '../changes.ts';
 import { wasDeniedBefore } from '../policies/enforced-mark.ts';
 import type { HarmKind } from '../refusal.ts';
 
 export type Check = (input: CheckInput) => Findings | Promise<Findings>;
 
-export interface CheckInput {
+export interface CheckInput extends Pick<Changes, 'explained'> {
   /** For the objects that only one check needs. A check must also work for a user who may not read them. */
   readonly reader: ApiClient;
   /** The changes that may deny more, including those of policies that cannot be parsed. */

@@ -9,17 +9,20 @@ import { describeDisplaced } from '../../views/violations/displaced-violations.t
 import { toWarnings } from '../plan.ts';
 import type { CheckInput, Findings } from './check.ts';
 
-export function checkDenials({ policies, namespaces }: CheckInput): Findings {
+export function checkDenials({ policies, namespaces, explained }: CheckInput): Findings {
   const stored = policies.flatMap(({ before }) => before ?? []);
   const unreadable = stored.flatMap((each) => each.unreadable?.cause ?? statusErrorOf(each)?.message ?? []);
   const displaced = describeDisplaced(stored).map(
     (gap) => `protect mode may deny more than is recorded: ${gap}`,
   );
   const denials = namespaces.flatMap((each) => each.denials);
+  const unexplained = denials.filter(
+    ({ certainty, exec }) => certainty !== 'unrecorded' || !explained?.has(exec),
+  );
   return {
     warnings: [
       ...toWarnings([...unreadable.map(describeUnknownDenials), ...displaced]),
-      ...warnOfDenials(denials),
+      ...warnOfDenials(unexplained),
       ...warnOfUnlistable(denials),
     ],
   };

@@ -57,9 +57,9 @@ export interface Review {
  */
 export async function reviewChanges(changes: Changes, overrides: Overrides = {}): Promise<Review> {
   REVIEWS.publish(changes);
-  const { reader, policies: declared = [] } = changes;
+  const { reader, explained = new Set(), policies: declared = [] } = changes;
   const policies = declared.filter(mayDenyMore);
-  const input = { reader, policies, namespaces: await readChanged(changes, policies) };
+  const input = { reader, explained, policies, namespaces: await readChanged(changes, policies) };
   const findings: Findings[] = [];
   for (const check of CHECKS) findings.push(await check(input));
   const harms = findings.flatMap((each) => each.harms ?? []);

@@ -88,7 +88,11 @@ export async function planDraft(
   };
 }
 
-function toChanges(reader: ApiClient, draft: ProtectionDraft, { writes, readyAfter }: Survey): Changes {
+function toChanges(
+  reader: ApiClient,
+  draft: ProtectionDraft,
+  { writes, judged, readyAfter }: Survey,
+): Changes {
   const policies = writes.flatMap((write) => {
     const cluster = clusterChangeOf(write);
     return write.targets.map(({ namespace, policy: after }) => {
@@ -96,8 +100,12 @@ function toChanges(reader: ApiClient, draft: ProtectionDraft, { writes, readyAft
       return { before, after, cluster };
     });
   });
+  const incomplete = judged.filter(
+    ({ obstacle }) => obstacle?.cause === 'lostEvidence' || obstacle?.cause === 'unknownCommand',
+  );
   return {
     reader,
+    explained: new Set(incomplete.flatMap(({ records }) => records)),
     policies: [...policies, ...(draft.handedOver ?? [])],
     namespaces: draft.namespaces,
     advise: (harm, where) => (readyAfter === undefined ? findSafeWay(draft, writes, harm, where) : undefined),
