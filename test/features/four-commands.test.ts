@@ -251,7 +251,9 @@ describe('a namespace whose policy has the name of the cluster policy', () => {
     const gradual = 'protect namespace shop --mode protect --ready-after 7d';
     expect(await print(cluster, 'workloads')).toContain(gradual);
     await cluster.run(gradual);
-    expect(await print(cluster, 'workloads')).toMatch(/protect deployment\/web|proposal review/);
+    const done = await print(cluster, 'workloads');
+    expect(done).toMatch(/web +1 +protected/);
+    expect(done).not.toMatch(/--ready-after|protect deployment\/web|proposal review/);
   });
 
   it('ns/NAME is refused if no policy of that name denies shells', async () => {

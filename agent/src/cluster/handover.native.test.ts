@@ -552,7 +552,7 @@ it('keeps a node released across a handover', { timeout: TEST_MS }, async () => 
   const next = await startAgent('b');
   await expect.poll(() => next.probe('/readyz'), POLL).toMatch(/^503 .*agent resume restores it/);
   expect(await next.probe('/healthz')).toBe('200 ok\n');
-  expect(await next.metrics()).toContain('runtime_enforcer_role{role="released"} 1');
+  await hasRole(next, 'released');
   expect(existsSync(join(directory, 'opened-by'))).toBe(false);
   await rm(join(directory, 'state', 'released'));
   await isReady(next);

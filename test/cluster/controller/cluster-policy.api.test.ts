@@ -257,7 +257,9 @@ describe('a cluster policy', () => {
 
     await expect.poll(async () => (await read(COPY)).metadata.annotations ?? {}).toEqual({});
     expect(await outcome(send('PATCH', COPY, { metadata: { annotations: both } }))).toBe('ok');
-    await expect.poll(readAcknowledged).toMatchObject([{ harmless: true, reason: 'a health check' }]);
+    await expect
+      .poll(readAcknowledged)
+      .toMatchObject([{ ...entry, harmless: true, declaredHarmless: { reason: 'a health check' } }]);
     await expect.poll(async () => (await read(COPY)).metadata.annotations ?? {}).toEqual({});
   });
 

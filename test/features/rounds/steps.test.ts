@@ -216,7 +216,8 @@ it('gives a workload that a large bulk grant leaves out its own step', async () 
 });
 
 it.each([
-  ['notify %', /^grant: .*placeholder for the token/],
+  // The agent redacts the token, so the suggested rule has a placeholder without a further step.
+  ['notify %', /^grant: To review the recorded shell commands/],
   [`perl -e 'ping("%")'`, /^protect: No narrow rule/],
 ])('writes no token if each printed command for %j is run', async (text, step) => {
   const token = 'q7Zk2Xv9Lb4Rw8Tn3Jc6Hd1Mf5Gp0Ys2Ue7K';
