@@ -304,18 +304,14 @@ it('removes what leaves the file of a promoted policy, and what the file never h
   await run(`${PLUGIN} promote deploy-cart --deny-drift`);
   const first = withoutDrift(withoutPath(await run(`${PLUGIN} export deploy-cart`), '/usr/bin/wget'));
   const second = withoutPath(first, '/usr/bin/curl');
-  // With this option, Argo CD compares by a dry run of the apply, which calls the webhook. It is the default from 3.6 on.
-  const compareWith = (options: string | null) =>
-    patchApplication('shop', {
-      metadata: { annotations: { 'argocd.argoproj.io/compare-options': options } },
-    });
-  await compareWith('ServerSideDiff=true');
   const lists = await watchAllowList(plane.admin.client, 'deploy-cart', async () => {
-    for (const file of [first, second]) {
-      await commit({ 'cart-policy': file });
-      // Argo CD shows `Synced`, because it ignores a path or a setting that only another field manager owns.
-      await expectApplication('shop');
-    }
+    await commit({ 'cart-policy': first });
+    // Argo CD notices the path that the file never had, but its sync cannot remove that path.
+    await expectApplication('shop', { sync: 'OutOfSync' });
+    await expect.poll(async () => await findingsOf('second-owners')).toHaveLength(1);
+    await commit({ 'cart-policy': second });
+    await expectApplication('shop', { sync: 'OutOfSync' });
+    await expect.poll(() => readPolicy(shell, 'deploy-cart')).toBe('monitor /app/server /usr/bin/wget');
     expect(await readDrift(shell, 'deploy-cart')).toBe('Deny');
     const [finding] = await findingsOf('second-owners');
     expect(finding?.message).toMatch(/the applied file lacks them: "\/usr\/bin\/wget" in \S*, \S*drift/);
@@ -325,11 +321,10 @@ it('removes what leaves the file of a promoted policy, and what the file never h
       stderr: expect.stringContaining(finding?.message ?? '') as unknown,
     });
     await run(finding?.repair ?? 'false');
-    // Argo CD now owns both, so it heals the policy without another commit.
-    await expect.poll(() => readDrift(shell, 'deploy-cart')).toBe('');
+    await commit({});
     await expectClusterEqualsGit();
+    expect(await readDrift(shell, 'deploy-cart')).toBe('');
   });
-  await compareWith(null);
   expect(lists).toEqual([
     '/app/server /usr/bin/curl /usr/bin/wget',
     '/app/server /usr/bin/wget',
