@@ -75,10 +75,10 @@ async function drawCommand(scene: Scene): Promise<string> {
     `protect cluster --mode ${mode} -l kubernetes.io/metadata.name=${namespace}`,
     `unprotect namespace ${namespace} ${pick(draw, ['--for 1h --reason test', '--for 0'])}`,
     ...(hasClusterPolicy
-      ? ['unprotect cluster', 'unprotect cluster --mode monitor', 'protect cluster --restrict']
+      ? ['unprotect cluster --yes', 'unprotect cluster --mode monitor', 'protect cluster --restrict']
       : []),
     ...(hasNamespacePolicy
-      ? ['--wait', '--mode monitor'].map((flag) => `unprotect namespace ${namespace} ${flag}`)
+      ? ['--wait --yes', '--mode monitor'].map((flag) => `unprotect namespace ${namespace} ${flag}`)
       : []),
   ]);
 }
