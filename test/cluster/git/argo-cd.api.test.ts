@@ -444,7 +444,6 @@ it('deletes the Application of the workloads with its policies', async () => {
 it('takes the example chart through its hook, an upgrade, a rollback and its removal', async () => {
   const chart = await ShopChart.copyTo(join(repository, 'charts'));
   const syncWithHook = async (): Promise<void> => {
-    await commit({});
     await patchApplication('orders', {
       metadata: { annotations: { 'argocd.argoproj.io/refresh': 'normal' } },
     });
@@ -456,6 +455,8 @@ it('takes the example chart through its hook, an upgrade, a rollback and its rem
   };
   const readCommands = () =>
     run("kubectl get wp orders -o 'jsonpath={.spec.defaultRules.executables.allowedShellCommands[*]}'");
+  // Each commit gets exactly one sync. Argo CD would sync a spare commit as soon as the plugin edits the policy, and so run
+  // the hook once more.
   await commit({});
   await createApplication(
     'orders',
@@ -470,10 +471,12 @@ it('takes the example chart through its hook, an upgrade, a rollback and its rem
   const printed = await run(`${PLUGIN} policy set orders '*' 'allowedShellCommands+=echo Packed {}{}' 2>&1`);
   await chart.addCommands('web', readTemplateLines(printed));
   await chart.changeCode('web', 'echo Ordered', 'echo Packed');
+  await commit({});
   await syncWithHook();
   expect(await readCommands()).toBe('echo Packed {}{} echo Ordered {}{}');
 
   await git('revert', '--no-commit', 'HEAD');
+  await commit({});
   await syncWithHook();
   expect(await readCommands()).toBe('echo Ordered {}{}');
   await run('kubectl -n argocd delete application orders');
