@@ -10,8 +10,6 @@ import { joinSettings, type Settings } from '@runtime-enforcer/api/resources/rul
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import type { Connection } from '../../cluster/connection.ts';
-import { readNamespace } from '../../model/namespace-reader.ts';
 import { NEW_SETTINGS } from './init-files.ts';
 
 /**
@@ -48,13 +46,13 @@ export const ADDED_DEFAULT_RULES =
 /**
  * Returns the default rules for a learned policy that was promoted without any. Returns undefined for any other policy,
  * and also if default rules would allow a container more than it may do now.
- * @param others the other policies of the namespace. Default rules would displace a default policy among those.
+ * @param others the policies of the namespace, as for {@link mayHaveDefaultPolicy}
  */
 export function findMissingDefaultRules(
   policy: WorkloadPolicy,
-  others: readonly WorkloadPolicy[] = [],
+  others: readonly WorkloadPolicy[] | undefined,
 ): Settings | undefined {
-  if (findNamespaceDefault(others) !== undefined) return undefined;
+  if (mayHaveDefaultPolicy(others)) return undefined;
   const { metadata, spec } = policy;
   if (spec.defaultRules !== undefined || !metadata.labels.has(PROMOTED_FROM_LABEL) || isImplicit(policy))
     return undefined;
@@ -79,13 +77,10 @@ export function withDefaultRules(proposal: KubeObject, executables: Settings | u
   return { ...proposal, metadata: { ...proposal.metadata, annotations } };
 }
 
-/** Returns whether the object's namespace has a default policy, or whether the user may not find that out. */
-export async function mayHaveDefaultPolicy(
-  { reader }: Connection,
-  { metadata }: KubeObject,
-): Promise<boolean> {
-  const { policies, forbidden } = await readNamespace(reader, metadata.namespace ?? '', {
-    policies: 'optional',
-  });
-  return forbidden.length > 0 || findNamespaceDefault(policies) !== undefined;
+/**
+ * Returns whether a namespace may have a default policy, which the default rules of another policy would displace.
+ * @param policies the policies of the namespace, or undefined if the user may not list them
+ */
+export function mayHaveDefaultPolicy(policies: readonly WorkloadPolicy[] | undefined): boolean {
+  return policies === undefined || findNamespaceDefault(policies) !== undefined;
 }

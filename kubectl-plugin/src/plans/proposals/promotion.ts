@@ -46,6 +46,7 @@ import {
   PROPOSALS,
   withSpec,
 } from '../../cluster/objects.ts';
+import { listPolicies } from '../../cluster/policy-lookup.ts';
 import { readProposalWorkload } from '../../cluster/proposal-workload.ts';
 import { counted, named } from '../../output/named.ts';
 import { deriveDefaultRules, mayHaveDefaultPolicy, withDefaultRules } from '../policies/default-rules.ts';
@@ -208,8 +209,10 @@ export async function preparePromotion(
   const { title } = objectAt(connection, PROPOSALS, promotion.name);
   const { podSpec, tool } = await readProposalWorkload(connection, proposalOf(current));
   const amendments = await promotion.amend?.(current, podSpec);
+  const { namespace = '' } = current.metadata;
   const addsDefaults =
-    (promotion.deniesDrift || promotion.restricts) && !(await mayHaveDefaultPolicy(connection, current));
+    (promotion.deniesDrift || promotion.restricts) &&
+    !mayHaveDefaultPolicy(await listPolicies(connection.reader, namespace).catch(ignoreForbidden));
   const prepared: PreparedPromotion = { ...promotion, title, podSpec, amendments, addsDefaults };
   const labelled = withRequest(current, prepared);
   const proposal = proposalOf(labelled);

@@ -15,7 +15,8 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError, validValue } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
-import { type Change, policyOf } from '../../cluster/objects.ts';
+import { type Change, ignoreForbidden, policyOf } from '../../cluster/objects.ts';
+import { listPolicies } from '../../cluster/policy-lookup.ts';
 import {
   adding,
   type ExceptionEdit,
@@ -24,7 +25,7 @@ import {
 } from '../../rules/policy-exceptions.ts';
 import { editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
 import type { Shortfall } from '../plan.ts';
-import { findMissingDefaultRules, mayHaveDefaultPolicy } from '../policies/default-rules.ts';
+import { findMissingDefaultRules } from '../policies/default-rules.ts';
 import { type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { type Withdrawal, withdrawing } from './withdrawal.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
@@ -158,13 +159,15 @@ export function toRuleEdit(
  * container would end that protection. Any other edit is returned as it is.
  */
 export async function addDefaultRules(
-  connection: Connection,
+  { reader }: Connection,
   stored: KubeObject,
   edit: RuleEdit,
 ): Promise<RuleEdit> {
   if (!edit.plain.some(({ verb, settings }) => verb === 'allow' && settings.drift === 'Deny')) return edit;
-  const settings = findMissingDefaultRules(policyOf(editPolicy(stored, edit.plain).object));
-  if (settings === undefined || (await mayHaveDefaultPolicy(connection, stored))) return edit;
+  const edited = policyOf(editPolicy(stored, edit.plain).object);
+  const others = await listPolicies(reader, edited.metadata.namespace).catch(ignoreForbidden);
+  const settings = findMissingDefaultRules(edited, others);
+  if (settings === undefined) return edit;
   const added: RuleChange = { verb: 'allow', container: OTHER_CONTAINERS, settings, addsContainer: true };
   return { ...edit, plain: [...edit.plain, added], written: [...edit.written, added] };
 }
