@@ -68,6 +68,38 @@ const cellsOf = (text: string) =>
     .split('\n')
     .map((line) => line.split(/ {3,}/));
 
+it('agrees with `violations` and `explain` on a violation for which the agent has guessed another workload', async () => {
+  const cluster = createFakeCluster();
+  const labels = { app: 'db', [POLICY_LABEL]: 'db' };
+  const spec = { containers: [{ name: 'app' }] };
+  cluster.put(parseWorkload('sts/db').resource, {
+    metadata: { name: 'db' },
+    spec: { selector: { matchLabels: { app: 'db' } }, template: { metadata: { labels }, spec } },
+  });
+  const ownerReferences = [
+    { apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: '', controller: true },
+  ];
+  // `explain` takes the newest pod for the workload, and the violation is from the other pod.
+  for (const [index, name] of ['db-0', 'db-1'].entries())
+    cluster.put(PODS, {
+      metadata: { name, labels, ownerReferences, creationTimestamp: `2025-01-0${index + 1}T00:00:00Z` },
+      spec: { ...spec, nodeName: 'node-1' },
+    });
+  const guessed = { podName: 'db-0', workloadKind: 'Pod', workloadName: 'db-0' };
+  const violation = { ...VIOLATION, ...guessed, executablePath: '/opt/tool', fileState: 'Created' };
+  cluster.put(POLICIES, {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { name: 'db' },
+    spec: { mode: 'protect', defaultRules: { executables: { imageFiles: 'All', drift: 'Deny' } } },
+    status: { phase: 'Ready', observedGeneration: 1, violations: [violation] },
+  });
+  const [titles = [], cells = []] = cellsOf((await cluster.run('workloads')).stdout);
+  expect.soft(cells[titles.indexOf('VIOLATIONS')]).toBe('1');
+  expect.soft((await cluster.run('violations --workload sts/db')).stdout).toContain('/opt/tool');
+  expect.soft((await cluster.run('explain sts/db /opt/tool')).code).toBe(3);
+});
+
 it('lists the least protected workloads first', async () => {
   expect(cellsOf((await createShop().run('workloads -A')).stdout)).toEqual([
     ['NAMESPACE', 'KIND', 'NAME', 'PODS', 'STATE', 'POLICIES', 'VIOLATIONS', 'NEXT STEP', 'SHELL'],

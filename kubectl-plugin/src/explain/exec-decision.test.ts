@@ -335,6 +335,7 @@ describe('a denied file on a volume that init containers fill', () => {
       policy: policy(rules({ imageFiles: 'All', drift: 'Deny', initFiles }), seen(['/tools/miner', facts])),
       path: '/tools/miner',
       workload: { kind: 'StatefulSet', name: 'web' },
+      isOfWorkload: () => true,
       volume: { isReadOnly: false, initMedium, initStartedMs: Date.parse(TIME) + laterMs },
     });
     expect(describeAnswer(verdict)).toMatch(answer);

@@ -26,8 +26,10 @@ import type { Writable } from '@runtime-enforcer/api/base/writable';
  */
 export interface ExecQuery extends FileFacts, EnforcementFacts {
   readonly podName: string;
-  /** If this is set, the violations of all pods of this workload are used, and not only those of the named pod. */
+  /** The workload that the user has named instead of a pod. */
   readonly workload?: { readonly kind: string; readonly name: string } | undefined;
+  /** Selects the violations of all pods of `workload`, which are used in addition to those of the pod `podName`. */
+  readonly isOfWorkload?: ((record: ViolationRecord) => boolean) | undefined;
   /** The workload that owns the pod. It is undefined for a pod that no longer exists. */
   readonly podWorkload?: PodWorkload | undefined;
   readonly labels: ReadonlyMap<string, string>;
@@ -180,15 +182,12 @@ function toKnownCall(
 
 /** Returns the violations of one file in the container that the user asks about, the latest first. */
 function findOwnRecords(exec: ExecQuery, path: string): readonly ViolationRecord[] {
-  const { podName, workload, container, containerId } = exec;
+  const { podName, isOfWorkload, container, containerId } = exec;
   const paths = new Set([path, path.replace(/^\/run\//, '/var/run/')]);
   const isOfPath = (record: ViolationRecord): boolean =>
     paths.has(record.executablePath) || listablePath(record) === path;
   const isOwn = (record: ViolationRecord): boolean =>
-    record.podName === podName ||
-    (workload !== undefined &&
-      record.workloadKind === workload.kind &&
-      record.workloadName === workload.name);
+    record.podName === podName || isOfWorkload?.(record) === true;
   // Ignore a violation for a modified file if it comes from an earlier instance of the container. Restarting the
   // container has restored the files of its image, so the file is no longer modified.
   const isUndone = ({ fileState, containerId: recorded = '' }: ViolationRecord): boolean =>

@@ -4,6 +4,7 @@ import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import { readLatestInitStart } from '@runtime-enforcer/api/policy/init-runs';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { parseUncheckedStart } from '@runtime-enforcer/api/resources/container-event';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import {
   type ContainerEvent,
   imagesOf,
@@ -56,6 +57,7 @@ export async function readExec(
     podName: pod.metadata.name,
     podWorkload,
     workload,
+    isOfWorkload: listed && ((record: ViolationRecord) => listed.hasViolation(record)),
     node: nodeName === '' ? undefined : { name: nodeName, hasReadyAgent: agentNodes?.has(nodeName) },
     selectedExclusion: findSelectedExclusion(pod),
     outage,

@@ -1,5 +1,11 @@
-// The model of a namespace that every command and the browser page use. This is the only place that decides to which
-// workload a pod, a violation or a proposal belongs. It sends no request; namespace-reader.ts fetches the objects.
+// The model of a namespace that the commands and the browser page use. It decides to which workload a pod, a violation
+// or a proposal belongs. It sends no request; namespace-reader.ts fetches the objects.
+//
+// A violation names a workload itself, but that can be an agent's guess, which only the violation's pod can correct. So
+// code that has the model must ask `workloadOfRecord`. The name in the violation is still used in these places:
+// - The rows and the advice of `violations`, and `policy allow`. They must work without listing the namespace's pods.
+// - The filter `--workload`, if it would have to list those pods for that alone (see violation-filter.ts).
+// - The advice on a stored violation. An exception that names the guessed workload still matches the violation's pod.
 import { readController, repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import {
@@ -198,8 +204,8 @@ export class Namespace {
     for (const object of this.objects) if (object.owner && isPartOfOwner(object)) groupOf(object.owner);
     for (const { pod, ref } of placed) {
       const group = groupOf(ref);
-      if (group.pods.length === 0) group.ref = ref;
-      group.pods.push(pod);
+      if (group.allPods.length === 0) group.ref = ref;
+      group.allPods.push(pod);
     }
 
     const existing = new Set(groups.keys());
@@ -225,7 +231,7 @@ export class Namespace {
 
   #partsOf({ kind, name }: WorkloadReference, owned: readonly WorkloadObject[] = []): WorkloadParts {
     const ref = { kind, name };
-    return { ref, object: this.#objectsByKey.get(toWorkloadKey(ref)), owned, pods: [], violations: [] };
+    return { ref, object: this.#objectsByKey.get(toWorkloadKey(ref)), owned, allPods: [], violations: [] };
   }
 
   #hasRevisionWith(recorded: RecordedContainer): boolean {

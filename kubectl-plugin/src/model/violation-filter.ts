@@ -3,11 +3,19 @@ import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
 import { VIOLATION_ACTIONS, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { workloadOrPodOf } from '@runtime-enforcer/api/resources/pod-workload';
-import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';
+import {
+  isCustomKind,
+  isSameWorkload,
+  type WorkloadReference,
+} from '@runtime-enforcer/api/resources/workload';
 import { parseDuration } from '../base/duration.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
+import type { Connection } from '../cluster/connection.ts';
+import { PODS_AND_OBJECTS, readNamespace } from './namespace-reader.ts';
+import type { Workload } from './workload.ts';
 import { resolveWorkloadOption } from './workload-names.ts';
+import { narrowToWorkloads } from './workload-reader.ts';
 
 export type ViolationFilter = (record: ViolationRecord) => boolean;
 
@@ -64,10 +72,24 @@ async function readWorkloadFilter(
       `invalid --workload ${quote(text)}, expected NAME or TYPE/NAME, such as deployment/web`,
     );
   const named = text.includes('/') ? await resolveWorkloadOption(context, options, text) : undefined;
+  const listed =
+    named && !options.flag('all-namespaces') ? await readWorkload(await context.connect(), named) : undefined;
   return (record) => {
+    if (listed?.hasViolation(record) === true) return true;
     const workload = workloadOrPodOf(record);
     return isSameWorkload(named ?? { kind: workload.kind, name: text }, workload);
   };
+}
+
+/**
+ * Reads the pods of a workload, which reveal the violations for which an agent has guessed another workload. Returns
+ * undefined if all pods of the namespace would have to be listed for that, as for a CronJob.
+ */
+async function readWorkload(connection: Connection, named: WorkloadReference): Promise<Workload | undefined> {
+  const { reader, namespace } = await narrowToWorkloads(connection, [named]);
+  // The pods have already been listed to resolve the type of a custom resource, and the reader remembers them.
+  if (!reader.isNarrowed && !isCustomKind(named.kind)) return undefined;
+  return (await readNamespace(reader, namespace, PODS_AND_OBJECTS)).workload(named);
 }
 
 function parseWords(option: string, text: string, known: readonly string[]): readonly string[] {

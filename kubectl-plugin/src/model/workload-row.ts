@@ -26,6 +26,7 @@ export interface WorkloadRow {
   readonly name: string;
   readonly state: WorkloadState;
   readonly note: string;
+  /** The number of pods that have not finished. `workloads -o json` prints the field under this name. */
   readonly pods: number;
   /**
    * The policies that apply to the workload's pods. A policy that the label names but that does not exist is omitted.

@@ -43,9 +43,10 @@ export function distinctViolations(policies: readonly WorkloadPolicy[]) {
  */
 export function countViolations(
   workloads: readonly WorkloadDetails[],
-  policies: readonly WorkloadPolicy[],
+  namespace: Namespace,
 ): ReadonlyMap<string, number | null> {
-  const byKey = Map.groupBy(distinctViolations(policies), ({ record }) => workloadOfViolation(record));
+  const distinct = distinctViolations(namespace.policies);
+  const byKey = Map.groupBy(distinct, ({ record }) => namespace.workloadOfRecord(record).key);
   const countOf = (workload: WorkloadDetails): number | null =>
     workload.policies.some((each) => statusErrorOf(each) !== undefined)
       ? null

@@ -21,7 +21,7 @@ export interface WorkloadParts {
   ref: PodWorkload;
   readonly object: WorkloadObject | undefined;
   readonly owned: readonly WorkloadObject[];
-  readonly pods: Pod[];
+  readonly allPods: Pod[];
   readonly violations: WorkloadViolation[];
   proposal?: WorkloadPolicyProposal;
 }
@@ -31,6 +31,7 @@ interface Surroundings {
   readonly name: string;
   readonly agents: { readonly productNamespaces?: ReadonlySet<string> | undefined };
   originOf(ref: WorkloadReference, recorded: readonly ViolationRecord[]): WorkloadOrigin;
+  workloadOfRecord(record: ViolationRecord): Pick<Workload, 'key'>;
 }
 
 /**
@@ -61,8 +62,8 @@ export class Workload {
     this.namespace = surroundings.name;
     this.object = parts.object;
     this.owned = parts.owned;
-    this.pods = parts.pods.filter((pod) => !isFinished(pod));
-    this.allPods = parts.pods;
+    this.pods = parts.allPods.filter((pod) => !isFinished(pod));
+    this.allPods = parts.allPods;
     this.violations = parts.violations;
     this.proposal = parts.proposal;
     this.#surroundings = surroundings;
@@ -142,6 +143,11 @@ export class Workload {
       ),
     );
     return this.#naming;
+  }
+
+  /** Whether a violation occurred in this workload. The violation's policy need not have been read with the namespace. */
+  hasViolation(record: ViolationRecord): boolean {
+    return this.#surroundings.workloadOfRecord(record).key === this.key;
   }
 
   /** Returns the workload's violations of the policy with this name, followed by the acknowledged ones. */

@@ -37,7 +37,7 @@ export class StepChoices {
     this.workloads = describeWorkloads(namespace);
     this.#namespace = namespace;
     this.#verdicts = new Map(verdicts.map((each) => [each.key, each]));
-    this.#violations = countViolations(this.workloads, namespace.policies);
+    this.#violations = countViolations(this.workloads, namespace);
     this.#waiting = findWaitingSteps(namespace, verdicts);
     this.#risks = new StepRisks(namespace, this.workloads);
   }
