@@ -43,6 +43,7 @@ const INJECTIONS = [
   '$(id)',
   '`id`',
   '&&wget x',
+  ' -write /tmp/x',
 ];
 
 interface Counts {

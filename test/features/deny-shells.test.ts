@@ -269,6 +269,7 @@ describe('a policy that denies the shells of one workload', () => {
   it.each([
     ['echo Ordered {}{}', 'echo Ordered tea;id', 'monitor'],
     ['curl https://example.org/{}{}', 'curl https://example.org/a -T /run/secrets/token', 'protect'],
+    ['convert {}{} b.png', 'convert a.jpg -write /tmp/x b.png', 'monitor'],
   ])(
     'prints and adds no rule for an old injection once %s is no longer listed',
     async (listed, text, mode) => {
@@ -293,6 +294,23 @@ describe('a policy that denies the shells of one workload', () => {
       expect(web.pod.decide(...shell(text)).verdict).toBe('allowed');
     },
   );
+
+  it('omits an old injected option from the command with --id, but not the option of a release', async () => {
+    const { cluster, web } = await startShop();
+    const [injected, released] = ['convert a.jpg -write /tmp/x b.png', 'convert a.jpg -strip b.png'];
+    await cluster.run(CREATE);
+    await cluster.run("policy set deploy-web '*' 'allowedShellCommands+=convert {}{} b.png' --wait");
+    web.exec(...shell(injected));
+    await cluster.run("policy set deploy-web '*' 'allowedShellCommands-=convert {}{} b.png' --wait");
+    await cluster.advance('2s');
+    web.exec(...shell(released));
+    web.exec(...MINER);
+    await cluster.untilQuiet();
+    const printed = commandsIn(await cluster.run(ALLOW, { exitCode: 3 }));
+    await cluster.run(`${printed.at(-1)} --wait`);
+    const verdicts = [injected, released].map((text) => web.pod.decide(...shell(text)).verdict);
+    expect(verdicts).toEqual(['reported', 'allowed']);
+  });
 
   it('keeps the rules of a debug container away from the application', async () => {
     const { cluster } = await startShop();

@@ -9,20 +9,23 @@ import { hasUnfamiliarOperator } from './possible-injections.ts';
 type Place = Pick<Case, 'policy' | 'exec'>;
 
 /**
- * Whether a shell command may be an injection into a command that the policy no longer lists. That is the case if it has
- * not run under the present image and rules, and either has an operator such as `;` or has only ever been denied. Only a
- * workload's own policy is checked, because its list changes with each release.
+ * Whether a shell command may be an injection into a command that the policy no longer lists. Only a workload's own
+ * policy is checked, because its list changes with each release. There are two cases:
+ * - The command has not run since an edit made the policy stricter, as the removal of a shell command does. Its form
+ *   proves nothing then, because an injection can add only an option, such as `-T /run/secrets/token` to `curl URL`.
+ * - Only an earlier image ran the command, and it has an operator such as `;` or has only ever been denied.
  */
 export function mayBeOldInjection(all: readonly ShellStart[], place: Place): boolean {
   const { policy, exec } = place;
   // An exec that the user only asks about, as with `explain`, has no time.
-  const starts = all.filter(({ lastSeen }) => lastSeen !== '');
+  const starts = all.filter(({ lastSeen, arguments: words }) => lastSeen !== '' && words !== undefined);
   if (isImplicit(policy) || starts.length === 0) return false;
-  const sinceMs = Math.max(findImageSinceMs(place), findRulesSinceMs(place));
-  if (!starts.every(({ lastSeen }) => Date.parse(lastSeen) < sinceMs)) return false;
-  // An injection can also add only an option, such as `-T /run/secrets/token` to `curl URL`.
-  if (starts.every(({ action, arguments: words }) => action === 'protect' && words !== undefined))
-    return true;
+  const lastMs = Math.max(...starts.map(({ lastSeen }) => Date.parse(lastSeen)));
+  // The times of violations are cut to whole seconds, so a command in the second of the edit may have preceded the edit.
+  const rulesSince = policy.status?.rulesSince;
+  if (rulesSince !== undefined && lastMs <= Date.parse(rulesSince)) return true;
+  if (lastMs >= findImageSinceMs(place)) return false;
+  if (starts.every(({ action }) => action === 'protect')) return true;
   const { executables } = rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS);
   return starts.some((start) => hasUnfamiliarOperator(start, executables));
 }
@@ -37,13 +40,4 @@ function findImageSinceMs({ policy, exec }: Place): number {
   const image = records.at(-1)?.image;
   const first = records.find((each) => each.image === image);
   return first === undefined || first === records[0] ? 0 : Date.parse(first.firstObservedTimestamp);
-}
-
-/**
- * Returns when an edit last made the policy stricter, as the removal of a shell command does, or 0 if none did. The time is
- * cut to whole seconds, like the times of violations.
- */
-function findRulesSinceMs({ policy }: Place): number {
-  const since = policy.status?.rulesSince;
-  return since === undefined ? 0 : Math.floor(Date.parse(since) / 1_000) * 1_000;
 }
