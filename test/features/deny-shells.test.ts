@@ -312,6 +312,19 @@ describe('a policy that denies the shells of one workload', () => {
     expect(verdicts).toEqual(['reported', 'allowed']);
   });
 
+  it.each([
+    ['', 'only-images stays in protect mode'],
+    ['--restrict', 'docs/guides/restrict-a-cluster.md'],
+  ])('is monitored without advice to pause the policy of "protect cluster %s"', async (flags, note) => {
+    const { cluster } = await startShop(flags);
+    for (const line of [CREATE, PROTECT]) await cluster.run(line);
+    const printed = await cluster.run(
+      'policy monitor deploy-web --workload deploy/web --for 2h --reason new',
+    );
+    expect(printed).toContain(note);
+    expect(commandsIn(printed)).toEqual([expect.stringMatching(/^policy monitor deploy-web .* --for 0$/)]);
+  });
+
   it('keeps the rules of a debug container away from the application', async () => {
     const { cluster } = await startShop();
     await cluster.run(CREATE);

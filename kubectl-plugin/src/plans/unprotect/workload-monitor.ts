@@ -3,7 +3,7 @@
 import type { Message } from '../../base/line.ts';
 import { prose } from '../../base/prose.ts';
 import { RECORDING_COST } from '../../advice/adviser.ts';
-import { isTrial, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import { isImplicit, isTrial, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import {
   type MonitorScope,
@@ -139,10 +139,24 @@ async function describeReach(
     const { name } = other.metadata;
     const applies = other.spec.binding.allPods === true || bound.has(name);
     if (name === opened.metadata.name || !applies || isTrial(other)) continue;
-    if (rulesOfWorkload(other, workload, clusterNowMs()).mode !== 'protect') continue;
+    const { mode, executables } = rulesOfWorkload(other, workload, clusterNowMs());
+    if (mode !== 'protect') continue;
+    const title = `policy ${managerOf(other) ?? name}`;
+    // A team monitors its own policy to record a release. The wider policies are then all that stops a downloaded
+    // program, so print no command that would switch them to monitor mode too.
+    if (isImplicit(other) && !isImplicit(opened)) {
+      notes.push(
+        isEnabled(executables, 'shells')
+          ? {
+              warning: `${title} stays in protect mode, and denies this workload's shell commands unless that policy lists them too. For a release with new shell commands, see the manual: docs/guides/restrict-a-cluster.md#release-new-shell-commands`,
+            }
+          : `The ${title} stays in protect mode, so the programs that it forbids are still denied in this workload.`,
+      );
+      continue;
+    }
     const command = monitorCommand(policyOperand(other), namespace, workload, time).with('--reason', reason);
     notes.push({
-      warning: prose`policy ${managerOf(other) ?? name} still denies programs in this workload. To switch that policy to monitor mode too: ${command}`,
+      warning: prose`${title} still denies programs in this workload. To switch that policy to monitor mode too: ${command}`,
     });
   }
   return notes;
