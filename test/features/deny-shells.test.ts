@@ -325,6 +325,20 @@ describe('a policy that denies the shells of one workload', () => {
     expect(commandsIn(printed)).toEqual([expect.stringMatching(/^policy monitor deploy-web .* --for 0$/)]);
   });
 
+  it('reaches protect mode after a reported injection, as the refusal says', async () => {
+    const { cluster, web } = await startShop();
+    await cluster.run(CREATE);
+    await order(cluster, web);
+    await cluster.run(ALLOW);
+    web.exec(...shell('echo Ordered tea;id'));
+    await cluster.untilQuiet();
+    const refusal = await cluster.run(PROTECT, { exitCode: 3 });
+    const [acknowledge = ''] = /(?<=")policy ack [^"]*/.exec(refusal) ?? expect.fail(refusal);
+    await cluster.run(`${acknowledge.replace(' ID ', ' 3 ')} --wait`);
+    await cluster.run(PROTECT);
+    expect(web.exec(...shell('echo Ordered tea;id'))).toBe('denied');
+  });
+
   it('keeps the rules of a debug container away from the application', async () => {
     const { cluster } = await startShop();
     await cluster.run(CREATE);

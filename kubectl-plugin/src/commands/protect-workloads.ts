@@ -100,6 +100,7 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
       prose`Where learning is incomplete, the policy may lack programs that the workload needs. To monitor those workloads anyway: ${command}`,
     );
   }
+  notes.push(...adviseOnViolations(plan));
   if (plan.steps === undefined) return { ...plan, notes, exitCode };
   const reached = plan.planned.every(({ workload }) => isDenying(workload)) ? 'protect' : mode;
   const deniesNothing = mode === 'monitor' && !restrictsDenying;
@@ -119,6 +120,21 @@ function describeShellSteps(created: WorkloadPlan['planned'], { records }: Prote
   const record = prose`If the application starts shells, record their commands, which can contain secrets: ${plugin`policy set ${policy} ${OTHER_CONTAINERS} violationArguments=Record ${where}`}`;
   const allow = prose`To allow the recorded shell commands, after the workload has run all its tasks: ${plugin`policy allow ${policy} --from-violations ${where}`}`;
   return records ? [allow] : [record, allow];
+}
+
+/**
+ * Says how a workload that was left out because of its violations gets to protect mode. The command is only quoted,
+ * because the user must first decide which violations are to stay forbidden.
+ */
+function adviseOnViolations({ leftOut }: WorkloadPlan): Prose[] {
+  const [first, ...others] = leftOut.filter(({ step }) => step.next?.kind === 'violations');
+  if (first?.workload.own === undefined) return [];
+  const { name, namespace } =
+    others.length === 0 ? first.workload.own.metadata : { name: 'POLICY', namespace: 'NAMESPACE' };
+  const command = plugin`policy ack ${name} ID --reason TEXT -n ${namespace}`;
+  return [
+    prose`A workload is switched to protect mode only after each of its violations is allowed or acknowledged. If a violation should stay forbidden, as an injected shell command should, acknowledge it with "${command.short()}". Then run this command again.`,
+  ];
 }
 
 function findRequestedStep(workload: Candidate, request: ProtectRequest): WorkloadStep {
