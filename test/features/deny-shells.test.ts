@@ -339,6 +339,24 @@ describe('a policy that denies the shells of one workload', () => {
     expect(web.exec(...shell('echo Ordered tea;id'))).toBe('denied');
   });
 
+  it('is compared with a warning if a wider policy denies shells too', async () => {
+    const { cluster } = await startShop('--restrict');
+    for (const line of [CREATE, PROTECT]) await cluster.run(line);
+    const exported = await cluster.run('export deploy-web');
+    const file = writeTestFile(
+      'added.yaml',
+      exported.replace(/^( +)shells: Deny$/m, '$&\n$1allowedShellCommands: [uptime]'),
+    );
+    const diff = (operand: string) => cluster.run(`policy diff ${operand} -f ${file}`, { exitCode: 3 });
+    for (const operand of ['deploy-web', ''])
+      expect(await diff(operand)).toMatch(/also forbidden by cluster policy only-images[^]*shells=Allow/);
+
+    await cluster.run('policy monitor deploy-web --workload deploy/web --for 2h --reason new');
+    const added = await cluster.run("policy set deploy-web '*' 'allowedShellCommands+=date'");
+    expect(added).toContain('also forbidden');
+    expect(added).not.toContain('shells=Allow');
+  });
+
   it('keeps the rules of a debug container away from the application', async () => {
     const { cluster } = await startShop();
     await cluster.run(CREATE);

@@ -13,6 +13,8 @@ export type Check = (input: CheckInput) => Findings | Promise<Findings>;
 export interface CheckInput extends Pick<Changes, 'explained'> {
   /** For the objects that only one check needs. A check must also work for a user who may not read them. */
   readonly reader: ApiClient;
+  /** All changes of policies, including those that only allow more. */
+  readonly declared: readonly PolicyChange[];
   /** The changes that may deny more, including those of policies that cannot be parsed. */
   readonly policies: readonly PolicyChange[];
   readonly namespaces: readonly ChangedNamespace[];

@@ -24,10 +24,12 @@ import { checkFirstStarts } from './first-starts.ts';
 import { checkPrivileged } from './privileged.ts';
 import { findRefusal, type Overrides } from './refusals.ts';
 import { checkSandboxed } from './sandboxed.ts';
+import { checkWiderShells } from './wider-shells.ts';
 
 /** The warnings are printed in this order. */
 const CHECKS: readonly Check[] = [
   checkSandboxed,
+  checkWiderShells,
   checkFirstStarts,
   checkDenials,
   checkEntrypoints,
@@ -52,14 +54,14 @@ export interface Review {
 }
 
 /**
- * Returns the warnings about the changes, and the refusal that the user has not overridden, if there is one. It reads
+ * Returns the warnings about the changes, and the refusal that the user has not overridden, if there is one. It forecasts
  * nothing for a change of a policy that only allows more, or that leaves the policy in monitor mode.
  */
 export async function reviewChanges(changes: Changes, overrides: Overrides = {}): Promise<Review> {
   REVIEWS.publish(changes);
   const { reader, explained = new Set(), policies: declared = [] } = changes;
   const policies = declared.filter(mayDenyMore);
-  const input = { reader, explained, policies, namespaces: await readChanged(changes, policies) };
+  const input = { reader, explained, declared, policies, namespaces: await readChanged(changes, policies) };
   const findings: Findings[] = [];
   for (const check of CHECKS) findings.push(await check(input));
   const harms = findings.flatMap((each) => each.harms ?? []);

@@ -42,7 +42,7 @@ import { awaitPods } from '../rollout-wait.ts';
 import { ALL_PODS_STOP } from '../../model/rollout-progress.ts';
 import { StepRisks } from '../steps/risks.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { isShellPolicy, SHARED_BY_CONTAINERS } from '../../rules/shell-policy.ts';
+import { SHARED_BY_CONTAINERS } from '../../rules/shell-policy.ts';
 import { warnOfWiderShellRule } from '../../views/advice/wider-shell-rule.ts';
 import { toSuggestion } from '../steps/suggestion.ts';
 import { awaitPolicy } from '../waits.ts';
@@ -206,12 +206,9 @@ function toChanges({ reader }: Connection, planned: readonly Entry[]): Changes {
   return { reader, policies, bindings, namespaces };
 }
 
-/** Warns of a wider policy that denies shells too, if the step creates or enforces a policy that denies them. */
+/** Warns of a wider policy that denies shells too. The review does that only for a workload that is already bound. */
 function warnOfShellRules(entry: Entry): Warning[] {
-  const { workload } = entry;
-  if (has(entry, 'create')) return warnOfWiderShellRule(workload, 'monitor');
-  const isEnforced = has(entry, 'protect') && workload.own !== undefined && isShellPolicy(workload.own);
-  return isEnforced ? warnOfWiderShellRule(workload, 'protect') : [];
+  return has(entry, 'create') ? warnOfWiderShellRule(entry.workload, 'monitor') : [];
 }
 
 /**

@@ -20,10 +20,6 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { toExceptionChange } from '../../rules/policy-exceptions.ts';
-import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
-import { describeWorkloads } from '../../model/workload-rows.ts';
-import { isShellPolicy } from '../../rules/shell-policy.ts';
-import { warnOfWiderShellRule } from '../../views/advice/wider-shell-rule.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { type Plan, reporting, saying, type Write } from '../plan.ts';
 import { clusterWords } from '../policies/namespace-policy.ts';
@@ -34,7 +30,6 @@ import { awaitPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { withMarkForPause } from '../policies/enforced-mark.ts';
 import { toSpecChange } from '../changes.ts';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 
 /** Returns a plan to set the mode of a policy, or of one of its containers. */
 export async function planMode(
@@ -64,7 +59,6 @@ export async function planMode(
   const next = change(current);
   if (next === undefined) return { notes, steps: [saying(`${title} is already in "${mode}" mode.`), wait] };
   if (mode === 'protect') notes.push(...describeRecordings([policyOrOutlineOf(next)]));
-  if (mode === 'protect') notes.push(...(await warnOfShellRules(connection, policyOrOutlineOf(next))));
   const write = async () => await target.update(change);
   const policies = [toSpecChange(policyOrOutlineOf(current), policyOrOutlineOf(next).spec)];
   return {
@@ -72,16 +66,6 @@ export async function planMode(
     changes: { reader: connection.reader, policies },
     steps: [{ write, ...reportMode(title, mode) }, wait],
   };
-}
-
-/** Warns of a wider policy that denies the shells of the same workloads as `policy`, which begins to deny them. */
-async function warnOfShellRules({ reader }: Connection, policy: WorkloadPolicy): Promise<Note[]> {
-  if (!isShellPolicy(policy)) return [];
-  const { name, namespace } = policy.metadata;
-  const facts = await readNamespace(reader, namespace, { ...PODS_AND_OBJECTS, policies: 'optional' });
-  return describeWorkloads(facts)
-    .filter(({ own }) => own?.metadata.name === name)
-    .flatMap((workload) => warnOfWiderShellRule(workload, 'protect'));
 }
 
 /**
