@@ -3,6 +3,7 @@ import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import type { DeployOptions } from '../harness/memory-cluster/workload-manifest.ts';
 
 const PAUSE = '--for 1h --reason incident';
 /** A real API server gives each Job a selector, but the one in memory does not. */
@@ -97,12 +98,53 @@ describe('for a pod that controls other pods, as a Spark driver does', () => {
     expect(executor.exec('/usr/bin/id')).toBe('reported');
   });
 
-  it('pauses the policy of pods without a violation, if an operator controls the driver', async () => {
-    const operator = { apiVersion: 'sparkoperator.k8s.io/v1beta2', kind: 'SparkApplication', name: 'pi' };
-    const { cluster, addExecutor } = await startDriver(operator);
-    const executor = await addExecutor('executor');
-    await cluster.run(`unprotect pod/web ${PAUSE}`);
-    expect(executor.exec('/usr/bin/id')).toBe('reported');
+  it.each([undefined, { apiVersion: 'sparkoperator.k8s.io/v1beta2', kind: 'SparkApplication', name: 'pi' }])(
+    'pauses the policy of pods without a violation, if the owner of the driver is %j',
+    async (operator) => {
+      const { cluster, addExecutor } = await startDriver(operator);
+      const executor = await addExecutor('executor');
+      await cluster.run(`unprotect pod/web ${PAUSE}`);
+      expect(executor.exec('/usr/bin/id')).toBe('reported');
+    },
+  );
+});
+
+describe("pauses the policy of a pod without a violation that a Deployment's selector misses", () => {
+  const deployment = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' };
+  const oldReplicaSet = { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web-5d59d67564' };
+
+  it.each<[string, string, DeployOptions]>([
+    ['the Deployment controls the pod', 'worker', { owner: deployment, policy: 'workers' }],
+    ['that pod has the default policy', 'worker', { owner: deployment }],
+    [
+      'the pod was left behind by a change of the selector',
+      'web-5d59d67564-x7k2p',
+      { owner: oldReplicaSet, policy: 'workers', labels: { 'pod-template-hash': '5d59d67564' } },
+    ],
+  ])('if %s', async (_, name, options) => {
+    const cluster = await startCluster();
+    for (const policy of ['web', 'workers']) {
+      const binding = { namespaceDefault: policy === 'workers' && options.policy === undefined };
+      const rulesByContainer = { app: { executables: { allowed: ['/app/server'] } } };
+      const spec = { mode: 'protect', binding, rulesByContainer };
+      await cluster.apply({
+        apiVersion: API_VERSION,
+        kind: 'WorkloadPolicy',
+        metadata: { name: policy },
+        spec,
+      });
+    }
+    await cluster.deploy('web', { policy: 'web' });
+    await cluster.deploy('web-admin', { policy: 'workers' });
+    const stray = await cluster.deploy(name, { kind: 'Pod', ...options });
+    const paths = new Set<string>();
+    cluster.api.intercept = (_moment, { path, query, as }, user) => {
+      const isSelective = as !== undefined || String(query?.['labelSelector']).includes('web');
+      if (user === 'alice' && path.includes('/shop/pods') && !isSelective) paths.add(path);
+    };
+    await cluster.run(`unprotect deploy/web ${PAUSE}`);
+    expect(stray.exec('/usr/bin/id')).toBe('reported');
+    expect([...paths]).toEqual([`/api/v1/namespaces/shop/pods/${name}`]);
   });
 });
 

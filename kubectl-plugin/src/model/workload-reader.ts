@@ -16,6 +16,7 @@ import { CONTROLLER_REVISIONS, WORKLOADS } from '../cluster/workloads.ts';
 import { recordsOf } from '../evidence/links.ts';
 import { parsePolicy } from './namespace-reader.ts';
 import { refOfRecord } from './namespace.ts';
+import { findStrayPodNames } from './stray-pods.ts';
 import { toWorkloadKey } from './workload.ts';
 
 /** For more workloads, a few lists of the namespace are cheaper than several requests for each workload. */
@@ -121,25 +122,22 @@ class WorkloadReader extends ClusterReader {
     return (await Promise.all(lists)).flat();
   }
 
-  /**
-   * A selector misses some pods that count as part of a workload, such as those that were left behind when the
-   * selector was changed, or those that another pod controls. So this method adds each pod that has a violation.
-   */
+  /** A selector misses some pods of a workload, so this method adds the stray pods and each pod with a violation. */
   async #listPods(): Promise<KubeObject[] | undefined> {
     const namespace = this.#namespace;
-    const [selected, policies = []] = await Promise.all([
+    const [selected, stored = []] = await Promise.all([
       this.#listSelected(PODS),
       this.#whole.list(POLICIES, namespace).catch(ignoreForbidden),
     ]);
+    const policies = stored.map(parsePolicy);
+    const strays = await findStrayPodNames(this.#whole, namespace, this.#workloads, policies).catch(
+      ignoreForbidden,
+    );
+    if (strays === undefined) return undefined;
     const pods = [...this.#objectsOf('Pod'), ...selected];
     const keys = new Set(this.#workloads.map(toWorkloadKey));
-    const records = policies
-      .flatMap((policy) => recordsOf(parsePolicy(policy)))
-      .filter((record) => keys.has(toWorkloadKey(refOfRecord(record))));
-    // A pod that controls other pods may have replaced those with a violation, and no selector finds the new pods.
-    if (records.some((each) => each.workloadKind === 'Pod' && each.workloadName !== each.podName))
-      return undefined;
-    const names = new Set(records.map(({ podName }) => podName));
+    const records = policies.flatMap(recordsOf).filter((each) => keys.has(toWorkloadKey(refOfRecord(each))));
+    const names = new Set([...strays, ...records.map(({ podName }) => podName)]);
     for (const { metadata } of pods) names.delete(metadata.name);
     const fetches = [...names]
       .filter((name) => isDnsSubdomain(name))

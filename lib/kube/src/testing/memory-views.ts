@@ -72,7 +72,8 @@ function toTable(
   objects: readonly KubeObject[],
   metadata: object,
 ): object {
-  if (columns.length === 0 || query?.['includeObject'] !== 'None')
+  // A table of pods has only their names here, which a real API server also puts into the first column.
+  if ((columns.length === 0 && plural !== 'pods') || query?.['includeObject'] !== 'None')
     throw new NotImplementedError(`a table of ${plural}, other than printer columns without objects`);
   const all = [{ name: 'Name', type: 'string', jsonPath: '.metadata.name' }, ...columns];
   return {
