@@ -10,6 +10,7 @@ import {
   containerFieldPath,
   describeUncheckedStart,
   STARTED_UNCHECKED_EVENT,
+  VIOLATION_EVENT,
 } from '@runtime-enforcer/api/resources/container-event';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
@@ -220,7 +221,7 @@ export function createPodNotices(parts: {
       const pod = { namespace, name, uid };
       const policy = `Policy ${shownName(policyName)}`;
       const what = `${quote(executablePath)} in container ${shownName(containerName)}`;
-      const reason = action === 'protect' ? 'ExecutableDenied' : 'ExecutableNotAllowed';
+      const reason = VIOLATION_EVENT[action];
       // A violation without a policy comes from a refused container that the runtime has started anyway.
       if (policyName === '') {
         note(pod, reason, describeRefusedExec(what, action));

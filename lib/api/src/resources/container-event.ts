@@ -14,6 +14,9 @@ export const CONTAINER_EVENT = {
   notEnforceable: 'ContainerNotEnforceable',
 } as const;
 
+/** The reasons of the Events about violations, by the mode of the policy. */
+export const VIOLATION_EVENT = { protect: 'ExecutableDenied', monitor: 'ExecutableNotAllowed' } as const;
+
 /**
  * When an agent decides to refuse a container, its error contains this text. Other programs recognise a refusal by it,
  * because the container runtime passes on only the error's text.
