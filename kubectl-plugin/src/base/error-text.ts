@@ -175,6 +175,12 @@ function connectionText(error: Error): ErrorText {
       prose`check that the address points to an API server, not a proxy or login page: ${kubectl`cluster-info`}`,
     );
   }
+  if (codes.includes('Z_BUF_ERROR') || codes.includes('Z_DATA_ERROR')) {
+    return withRemedy(
+      `the compressed response is incomplete or damaged (${last})`,
+      'run the command again. If the error remains, pass --disable-compression',
+    );
+  }
   if (codes.some((code) => CERTIFICATE.test(code)) || CERTIFICATE.test(last)) {
     return withRemedy(
       `unable to connect to the server: its certificate is not trusted (${last})`,
