@@ -12,6 +12,7 @@ import {
 } from '@runtime-enforcer/agent/testing/fake-runtime';
 import { serviceVariables } from '@runtime-enforcer/agent/testing/service-variables';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { REFUSAL_PHRASE } from '@runtime-enforcer/api/resources/container-event';
 import { collectionPath } from '@runtime-enforcer/kube/resource-path';
 import { parse } from 'yaml';
 import { printProgress } from '../../tools/host/progress.ts';
@@ -45,11 +46,11 @@ const ENVIRONMENTS: Readonly<Record<string, readonly string[]>> = {
   candidates: Array.from({ length: 4_000 }, (_, index) => `KEY_A${index}=`.padEnd(32, 'Value')),
 };
 
-/** The other environments are extremes that show how the waits grow, and do not count for `answer_ms`. */
+/** The other environments are extremes that show how the waits grow, and count for no limit. */
 const REALISTIC = new Set(['options', 'services']);
 
 const WAITS = ['first_ms', 'again_ms', 'start_ms'] as const;
-type Figures = Readonly<Record<(typeof WAITS)[number] | 'records_ms' | 'rss_mib', number>>;
+type Figures = Readonly<Record<(typeof WAITS)[number] | 'records_ms' | 'rss_mib' | 'refused', number>>;
 
 interface Scene {
   readonly directory: string;
@@ -67,6 +68,7 @@ export async function benchConnect(reportMeasured: (measured: Measured) => void)
     await using stack = new AsyncDisposableStack();
     const scene = await startScene(directory, millicores, stack);
     const waits: number[] = [];
+    let refused = 0;
     for (const [name, variables] of Object.entries(ENVIRONMENTS)) {
       const runs: Figures[] = [];
       while (runs.length < RUNS) {
@@ -77,9 +79,14 @@ export async function benchConnect(reportMeasured: (measured: Measured) => void)
       const medianOf = (figure: keyof Figures): number => median(runs.map((run) => run[figure]));
       for (const time of [...WAITS, 'records_ms'] as const) report(`${name}.${time}`, medianOf(time), 'ms');
       report(`${name}.rss_mib`, medianOf('rss_mib'), 'MiB');
-      if (REALISTIC.has(name)) waits.push(...WAITS.map(medianOf));
+      const refusedInRuns = runs.reduce((sum, run) => sum + run.refused, 0);
+      report(`${name}.refused`, refusedInRuns, 'containers');
+      if (!REALISTIC.has(name)) continue;
+      waits.push(...WAITS.map(medianOf));
+      refused += refusedInRuns;
     }
     report('answer_ms', Math.max(...waits), 'ms');
+    report('refused', refused, 'containers');
   });
 }
 
@@ -128,13 +135,22 @@ async function measure(
   const parts = encodeSynchronize(running, env);
   const connectionsMs: number[] = [];
   const answersMs: number[] = [];
+  let refused = 0;
   const container = { ...starting.container, env };
   const startContainer = async (plugin: FakeRuntimePlugin): Promise<void> => {
-    for (const event of ['createContainer', 'startContainer', 'removeContainer'] as const) {
+    const send = async (event: `${'create' | 'start' | 'remove'}Container`): Promise<void> => {
       const start = performance.now();
-      await plugin[event](starting.pod, container);
-      answersMs.push(performance.now() - start);
+      await plugin[event](starting.pod, container).finally(() => answersMs.push(performance.now() - start));
+    };
+    try {
+      await send('createContainer');
+      await send('startContainer');
+    } catch (error) {
+      // An agent that is still binding the running containers refuses a new one, so as not to miss the deadline.
+      if (!String(error).includes(REFUSAL_PHRASE)) throw error;
+      refused++;
     }
+    await send('removeContainer');
   };
   let beganAtMs: number | undefined;
   const connect = async (runtime: FakeRuntime): Promise<FakeRuntimePlugin> => {
@@ -179,6 +195,7 @@ async function measure(
       start_ms: Math.max(...answersMs),
       records_ms: performance.now() - (beganAtMs ?? NaN),
       rss_mib: (await agent.residentBytes()) / 2 ** 20,
+      refused,
     };
   } finally {
     await agent.stop();

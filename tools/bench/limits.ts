@@ -24,6 +24,7 @@ const BARS: Readonly<Record<string, Bar>> = {
   'hold.controller_ms': { bound: 'at most', must: 200, goal: 100 },
   // Half of the runtime's deadline.
   'connect.answer_ms': { bound: 'at most', must: 1_000 },
+  'connect.refused': { bound: 'at most', must: 0 },
   'age.stored_ratio': { bound: 'at most', must: 1.15 },
   'age.controller_data_ratio': { bound: 'at most', must: 1.15 },
   'age.agent_data_ratio': { bound: 'at most', must: 1.15 },
