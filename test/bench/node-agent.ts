@@ -19,6 +19,8 @@ const PROBES = [
   { path: '/healthz', periodMs: 20_000 },
 ] as const;
 const READY_POLL_MS = 200;
+/** After the second message, the first can come 250 ms late, and the agent's work in that time must not count. */
+const START_MESSAGE = /"agent (?:is ready|has started, but is not ready yet)"/;
 const EXIT_POLL_MS = 10;
 const READY_TIMEOUT_MS = 40_000;
 const CERTIFICATES = `${FILES}/agent-certificates`;
@@ -89,14 +91,15 @@ export async function startMeasuredAgent(
   });
 
   const started = Promise.withResolvers<undefined>();
-  let awaited = 2;
+  const awaited = new Set(['start', 'policies']);
   const synced = `"policies":${policies},`;
   const lines: string[] = [];
   const output = createInterface({ input: child.stdout }).on('line', (line) => {
     lines.push(line);
     if (/"level":"(?:warn|error)"/.test(line)) console.log(line);
-    const isSynced = line.includes('"WorkloadPolicy cache synced"') && line.includes(synced);
-    if ((isSynced || line.includes('"agent is ready"')) && --awaited === 0) started.resolve(undefined);
+    if (line.includes('"WorkloadPolicy cache synced"') && line.includes(synced)) awaited.delete('policies');
+    if (START_MESSAGE.test(line)) awaited.delete('start');
+    if (awaited.size === 0) started.resolve(undefined);
   });
   const late = setTimeout(() => {
     throw new Error(`the agent is not ready after ${READY_TIMEOUT_MS} ms`);
