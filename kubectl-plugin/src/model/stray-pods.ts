@@ -61,7 +61,7 @@ async function findControlled({ client, path, workloads, required }: Search): Pr
   });
 }
 
-/** Finds the pods that are named `DEPLOYMENT-HASH-SUFFIX`. A table has about 130 bytes for a pod, and its metadata 5 KB. */
+/** Finds the pods that are named `DEPLOYMENT-HASH-SUFFIX`. A table has about 150 bytes for a pod, and its metadata 5 KB. */
 async function findOfDeployments({
   client,
   path,
