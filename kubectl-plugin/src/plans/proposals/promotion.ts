@@ -57,7 +57,6 @@ import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import type { Note } from '../../base/terminal.ts';
 import type { Amendments } from './amendments.ts';
 import type { Changes } from '../changes.ts';
-import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
 
 /**
  * When a promotion is repeated, the proposal still shows the error of the previous attempt. The command ignores that
@@ -168,8 +167,6 @@ function toChanges(
 ): Changes {
   const { name, namespace } = proposal.metadata;
   const workload = proposalWorkload(proposal);
-  const bindsInProtectMode =
-    workload !== undefined && policy.spec.binding.autoBind && hasProtectMode(policy.spec);
   const restart = workload === undefined ? 'create the pod again' : 'replace a pod of the workload';
   const advice = {
     lead: `${title} was not promoted`,
@@ -179,7 +176,6 @@ function toChanges(
   return {
     reader,
     policies: [{ before: undefined, after: policy, proposal }],
-    bindings: bindsInProtectMode ? [{ namespace, workload, policy: policy.metadata.name }] : [],
     advise: (harm) => (harm === 'unseenEntrypoint' ? advice : undefined),
   };
 }
