@@ -6,6 +6,7 @@ import { execsOfProposal } from '@runtime-enforcer/api/learning/simulation';
 import { type ExecutablePath, parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
+import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
@@ -287,12 +288,16 @@ function listLearned(workload: Workload, proposal: WorkloadPolicyProposal): Lear
       execs.push({ ...start, ...placeOf(workload, pod, container) });
 
   const [current = pod] = workload.specs;
-  const firstPrograms = new Set(
-    proposal.spec.rulesByContainer
-      .keys()
-      .flatMap((container) => listFirstPrograms(current, container, proposal.status?.observations ?? []))
-      .map(pathKey),
-  );
+  const firstPrograms = new Set<string>();
+  for (const container of proposal.spec.rulesByContainer.keys()) {
+    const first = listFirstPrograms(current, container, proposal.status?.observations ?? []);
+    for (const each of first) firstPrograms.add(pathKey(each));
+    // A program that the user has removed from the proposal no longer counts as needed. But if that leaves the container
+    // without an entrypoint, the container still starts with the removed one.
+    if (execs.some((exec) => exec.containerName === container && firstPrograms.has(pathKey(exec)))) continue;
+    for (const { executablePath, ...facts } of first)
+      execs.push({ ...toStart(workload, pod, container), ...toFileFacts(facts), executablePath });
+  }
   return execs.map((exec) => ({
     ...toLearned(workload, exec),
     proposal: proposal.metadata.name,

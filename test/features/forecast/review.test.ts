@@ -234,25 +234,28 @@ describe('an entrypoint', () => {
     }
   });
 
-  it('fails `promote`, but not its dry run, if the workload already names the policy', async () => {
-    const cluster = await startCluster({ learning: true });
-    const web = await cluster.deploy('web', {
-      containers: [{ name: 'app', image: 'web:1', command: ['/data/start'], ...ON_VOLUME }],
-      podSpec: VOLUMES,
-    });
-    web.exec('/usr/bin/id');
-    await cluster.untilQuiet();
-    await cluster.run('proposal deny deploy-web app /data/start');
-    await cluster.request({
-      method: 'PATCH',
-      path: '/apis/apps/v1/namespaces/shop/deployments/web',
-      patchType: 'application/merge-patch+json',
-      body: { spec: { template: { metadata: { labels: { [POLICY_LABEL]: 'deploy-web' } } } } },
-    });
-    const line = 'promote deploy-web --mode protect';
-    await expect(cluster.run(line)).rejects.toThrow(`${STOPPED}: /data/start`);
-    expect(await cluster.run(`${line} --dry-run`)).toContain(`${STOPPED}: /data/start`);
-  });
+  it.each(['/data/start', '/app/start'])(
+    '%s fails `promote`, but not its dry run, if the workload already names the policy',
+    async (path) => {
+      const cluster = await startCluster({ learning: true });
+      const web = await cluster.deploy('web', {
+        containers: [{ name: 'app', image: 'web:1', command: [path], ...ON_VOLUME }],
+        podSpec: VOLUMES,
+      });
+      web.exec('/usr/bin/id');
+      await cluster.untilQuiet();
+      await cluster.run(`proposal deny deploy-web app ${path}`);
+      await cluster.request({
+        method: 'PATCH',
+        path: '/apis/apps/v1/namespaces/shop/deployments/web',
+        patchType: 'application/merge-patch+json',
+        body: { spec: { template: { metadata: { labels: { [POLICY_LABEL]: 'deploy-web' } } } } },
+      });
+      const line = 'promote deploy-web --mode protect';
+      await expect(cluster.run(line)).rejects.toThrow(`${STOPPED}: ${path}`);
+      expect(await cluster.run(`${line} --dry-run`)).toContain(`${STOPPED}: ${path}`);
+    },
+  );
 
   it('is forbidden by `policy set` only with --enforce-entrypoints', async () => {
     const cluster = await startMonitoring();
