@@ -3,14 +3,17 @@
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import { collectionPath } from '@runtime-enforcer/kube/resource-path';
 import { expect, it } from 'vitest';
 import { POLICIES, PROPOSALS } from '../../../kubectl-plugin/src/cluster/objects.ts';
+import type { Action } from '../../../kubectl-plugin/src/ui/server/actions.ts';
 import { runAction } from '../../../kubectl-plugin/src/ui/server/run-action.ts';
 import type { MemoryCluster } from '../../harness/memory-cluster/cluster.ts';
 import { pass } from '../rounds/scene.ts';
 import { listSeeds } from '../seeds.ts';
-import { drawCluster, type DrawnCluster, type DrawnExec } from './drawn-cluster.ts';
+import { drawCluster, type DrawnCluster, type DrawnExec, type DrawnWrite } from './drawn-cluster.ts';
 import { uncheckedPolicy } from '../../../kubectl-plugin/src/base/kube-types.ts';
 
 /** What a command or a page action says before the write. */
@@ -28,7 +31,7 @@ const REFUSAL =
 const EFFECT = /will deny the (?:following|entrypoint)|may deny|refuses to start its pods|no first start/;
 const DOUBT = /^(?:it is not known whether|protect mode may deny)/;
 const LEAD =
-  /^(?:warning: |error: )?(?:without --dry-run, this command fails: |after you apply these files, )?/;
+  /^(?:warning: |error: )?(?:without --dry-run, this command fails: |after you apply these files, )?(?:.* was not promoted, because )?/;
 
 function toPreview(origin: string, printed: readonly string[]): Preview {
   const texts = printed.map((each) => each.replace(LEAD, ''));
@@ -41,36 +44,43 @@ function listWarnings(stderr: string): string[] {
   return stderr.match(/^warning: .*(?:\n .*)*/gm) ?? [];
 }
 
-async function previewAll({ cluster, write }: DrawnCluster): Promise<Preview[]> {
+/** @param path the file that holds `write.file` */
+function listLines({ lines, isCreation }: DrawnWrite, path: string): readonly string[] {
+  return isCreation === true ? [...lines, `policy create -f ${path}`] : lines;
+}
+
+async function previewAction(cluster: MemoryCluster, action: Action) {
+  const target = { client: cluster.api.client, signal: new AbortController().signal };
+  const { warnings, error, plan } = await cluster.finish(runAction(target, action, { kind: 'preview' }));
+  const preview = toPreview(
+    `page: ${action.kind}`,
+    [...warnings, error].map((lines) => lines.join('\n')),
+  );
+  expect(error.length > 0, error.join('\n')).toBe(preview.refusal !== undefined);
+  return { ...preview, leftOut: plan?.leftOut ?? [] };
+}
+
+async function previewAll({ cluster, write }: DrawnCluster, path: string): Promise<Preview[]> {
   const previews: Preview[] = [];
-  for (const line of write.lines) {
+  for (const line of listLines(write, path)) {
     const { code, stderr } = await cluster.tryRun(`${line} --dry-run`);
     expect(code, stderr).toBe(0);
     previews.push(toPreview(line, listWarnings(stderr)));
   }
-  if (write.workloadLine !== undefined) {
-    const { code, stdout, stderr } = await cluster.tryRun(`${write.workloadLine} --dry-run`);
-    if (code === 0) previews.push(toPreview(write.workloadLine, listWarnings(stderr)));
+  if (write.ofWorkload !== undefined) {
+    const { line, action } = write.ofWorkload;
+    const { code, stdout, stderr } = await cluster.tryRun(`${line} --dry-run`);
+    const onPage = await previewAction(cluster, action);
+    expect(onPage.leftOut.length > 0, stdout).toBe(code !== 0);
+    if (code === 0) previews.push(toPreview(line, listWarnings(stderr)), onPage);
     else expect([code, stdout], stderr).toEqual([3, expect.stringContaining('protect mode would deny')]);
+    if (stdout.includes('would deny the entrypoint')) expect(previews[0]?.refusal, stdout).toBeDefined();
   }
   if (write.file !== undefined) {
-    await using directory = await mkdtempDisposable(join(tmpdir(), 'policies-'));
-    const path = join(directory.path, 'policy.json');
-    await writeFile(path, JSON.stringify(write.file));
-    previews.push(
-      toPreview('policy diff', listWarnings((await cluster.tryRun(`policy diff -A -f ${path}`)).stderr)),
-    );
+    const { stderr } = await cluster.tryRun(`policy diff -A -f ${path}`);
+    previews.push(toPreview('policy diff', listWarnings(stderr)));
   }
-  for (const action of write.actions) {
-    const target = { client: cluster.api.client, signal: new AbortController().signal };
-    const { warnings, error } = await cluster.finish(runAction(target, action, { kind: 'preview' }));
-    const preview = toPreview(
-      `page: ${action.kind}`,
-      [...warnings, error].map((lines) => lines.join('\n')),
-    );
-    expect(error.length > 0, error.join('\n')).toBe(preview.refusal !== undefined);
-    previews.push(preview);
-  }
+  for (const action of write.actions) previews.push(await previewAction(cluster, action));
   return previews;
 }
 
@@ -101,7 +111,10 @@ it.each(listSeeds(12))(
   async (seed) => {
     const drawn = await drawCluster(seed);
     const { cluster, execs, write } = drawn;
-    const [first = expect.fail(), ...others] = await previewAll(drawn);
+    await using directory = await mkdtempDisposable(join(tmpdir(), 'policies-'));
+    const path = join(directory.path, 'policy.yaml');
+    await writeFile(path, write.file ?? '');
+    const [first = expect.fail(), ...others] = await previewAll(drawn, path);
     for (const { origin, warnings, refusal } of others) {
       // `policy diff` writes nothing, so it only reports the refusal. After a refusal, the page shows only that error.
       expect(refusal, `${first.origin} and ${origin}`).toBe(first.refusal);
@@ -115,8 +128,11 @@ it.each(listSeeds(12))(
       first.warnings.filter((each) => !DOUBT.test(each)),
     );
     const known = listKnown(cluster, execs);
-    const deniedBefore = listDenied(execs);
-    const line = write.lines.at(-1) ?? '';
+    // The pods of a workload cannot start while it names a policy that does not exist.
+    const deniedBefore = listDenied(
+      execs.filter(({ workload }) => workload.pods.some((pod) => pod.isRunning)),
+    );
+    const line = listLines(write, path).at(-1) ?? '';
     if (first.refusal === undefined) await cluster.run(line);
     else {
       await expect(cluster.run(line)).rejects.toThrow(first.refusal);
@@ -124,7 +140,24 @@ it.each(listSeeds(12))(
     }
     await cluster.untilQuiet();
     const context = [line, ...first.warnings, first.refusal].join('\n');
-    const unnamed = listDenied(known).filter((name) => !deniedBefore.includes(name) && !named.includes(name));
+    if (write.binding !== undefined) {
+      const { workload, policy } = write.binding;
+      await workload.rollOut();
+      await cluster.untilQuiet();
+      const { isRunning, object } = workload.pod;
+      if (!isRunning || object.metadata.labels?.[POLICY_LABEL] !== policy) {
+        expect(first.refusal, context).toContain('would deny an entrypoint');
+        return;
+      }
+    }
+    // If an allow-list lacks the shell itself, a warning names the shell instead of each of its commands.
+    const isNamedShell = ({ workload, path, facts }: DrawnExec): boolean =>
+      facts.command !== undefined &&
+      workload.pod.decide(path, { caller: FIRST_PROGRAM }).verdict === 'denied' &&
+      first.warnings.some((each) => each.includes(`${path}, seen`));
+    const unnamed = listDenied(known.filter((each) => !isNamedShell(each))).filter(
+      (name) => !deniedBefore.includes(name) && !named.includes(name),
+    );
     expect(unnamed, context).toEqual([]);
     // A warning also names the execs that only a temporary exception still allows.
     if (certain.some((name) => !listDenied(execs).includes(name))) await pass(cluster, '61m');

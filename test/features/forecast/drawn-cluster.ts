@@ -3,6 +3,7 @@
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { type ListedException, listExceptions } from '@runtime-enforcer/api/policy/exceptions/exception-list';
+import { proposalNameOf } from '@runtime-enforcer/api/policy/binding';
 import { expect } from 'vitest';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath, collectionPath } from '@runtime-enforcer/kube/resource-path';
@@ -29,11 +30,15 @@ export interface DrawnExec {
 /** The ways to make one write. */
 export interface DrawnWrite {
   readonly lines: readonly string[];
-  /** A further command, which makes the same write unless it leaves its workload out for a violation. */
-  readonly workloadLine?: string;
+  /** A further command and its page action. They make the same write, unless they leave their workload out. */
+  readonly ofWorkload?: { readonly line: string; readonly action: Action };
   readonly actions: readonly Action[];
-  /** The policy as a file with the change, for `policy diff`. */
-  readonly file?: object;
+  /** The text of a file with the changed policy, for `policy diff`. */
+  readonly file?: string;
+  /** Set if the policy in `file` is new, so that `policy create` makes the write too. */
+  readonly isCreation?: boolean;
+  /** Set if the write takes effect only in the new pods of this workload, which name this policy. */
+  readonly binding?: { readonly workload: MemoryWorkload; readonly policy: string };
   /** Set if the write ends a temporary monitor mode. */
   readonly isPause?: boolean;
 }
@@ -60,14 +65,47 @@ const FILES: readonly (readonly [directory: string, facts: Exec])[] = [
   ['/data', { ...ON_VOLUME, loadedAs: 'Library' }],
 ];
 
+/** The seeds take these kinds of write in turn, so that a short run has each of them. */
+const WRITES = [
+  'switch',
+  'ownSwitch',
+  'switchAfterPause',
+  'binding',
+  'endOfException',
+  'promotion',
+  'switch',
+  'promotedSwitch',
+  'endOfPause',
+  'creation',
+  'switchAfterPause',
+  'removal',
+] as const;
+type WriteKind = (typeof WRITES)[number];
+
 export async function drawCluster(seed: number): Promise<DrawnCluster> {
   const random = new SeededRandom(seed);
-  const cluster = await startCluster({ seed, learning: random.fraction() < 0.7 });
-  return await new Drawing(cluster, random).draw();
+  const kind = WRITES[seed % WRITES.length] ?? expect.fail('the seed is negative');
+  const cluster = await startCluster({ seed, learning: needsProposal(kind) || random.fraction() < 0.7 });
+  return await new Drawing(cluster, random).draw(kind);
 }
 
-function toProtectingFile({ status: _status, ...stored }: KubeObject): object {
-  return { ...stored, spec: { ...(stored['spec'] as object), mode: 'protect' } };
+function needsProposal(kind: WriteKind): boolean {
+  return kind === 'promotion' || kind === 'promotedSwitch';
+}
+
+function toProtectingFile({ status: _status, ...stored }: KubeObject): string {
+  return JSON.stringify({ ...stored, spec: { ...(stored['spec'] as object), mode: 'protect' } });
+}
+
+/** Returns a policy in protect mode that allows only the files of the images, except those in /opt. */
+function toStrictPolicy(binding: object = {}): KubeObject {
+  const executables = { imageFiles: 'All', drift: 'Deny', denied: ['/opt/**'] };
+  return {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { name: 'strict', namespace: 'shop' },
+    spec: { mode: 'protect', binding, defaultRules: { executables } },
+  };
 }
 
 class Drawing {
@@ -89,9 +127,9 @@ class Drawing {
     return this.#isOfCluster ? 'cluster' : 'namespace shop';
   }
 
-  async draw(): Promise<DrawnCluster> {
+  async draw(kind: WriteKind): Promise<DrawnCluster> {
     const [cluster, random] = [this.#cluster, this.#random];
-    const hasOwnPolicy = random.fraction() < 0.3;
+    const hasOwnPolicy = kind === 'ownSwitch' || (!needsProposal(kind) && random.fraction() < 0.3);
     if (hasOwnPolicy) {
       const spec = { mode: 'monitor', defaultRules: { executables: { imageFiles: 'All', drift: 'Deny' } } };
       await cluster.apply({
@@ -107,9 +145,8 @@ class Drawing {
     if (random.fraction() < 0.25)
       await cluster.deploy('sandbox', { runtimeClassName: 'gvisor', ...(hasOwnPolicy && { policy: 'own' }) });
     await this.#work();
-    if (!hasOwnPolicy && random.fraction() < 0.4)
-      await cluster.tryRun(`protect ${web.kind}/web --yes --ignore-gaps`);
-    const own = web.pod.object.metadata.labels?.[POLICY_LABEL];
+    const isPromoted = needsProposal(kind) ? kind === 'promotedSwitch' : random.fraction() < 0.4;
+    if (!hasOwnPolicy && isPromoted) await cluster.tryRun(`protect ${web.kind}/web --yes --ignore-gaps`);
 
     const protect = `protect ${this.#scope} ${random.pick(['', '--restrict'])}`;
     await cluster.run(this.#isOfCluster ? `${protect} --deny /opt/**` : protect);
@@ -126,15 +163,19 @@ class Drawing {
       this.#isEvidenceComplete = false;
     }
 
-    const write = await random.pick([
-      () => this.#prepareSwitch('first'),
-      () => this.#prepareSwitch('first'),
-      () => this.#prepareSwitch('afterPause'),
-      () => (own === undefined ? this.#prepareSwitch('afterPause') : this.#prepareOwnSwitch(own, web)),
-      () => this.#prepareEnd('exception'),
-      () => this.#prepareEnd('temporary'),
-      () => this.#prepareRemoval(),
-    ])();
+    const preparations: Record<WriteKind, () => DrawnWrite | Promise<DrawnWrite>> = {
+      switch: () => this.#prepareSwitch('first'),
+      switchAfterPause: () => this.#prepareSwitch('afterPause'),
+      ownSwitch: () => this.#prepareOwnSwitch('own', web),
+      promotedSwitch: () => this.#prepareOwnSwitch(proposalNameOf(web), web),
+      endOfException: () => this.#prepareEnd('exception'),
+      endOfPause: () => this.#prepareEnd('temporary'),
+      removal: () => this.#prepareRemoval(),
+      binding: () => this.#prepareBinding(),
+      promotion: () => this.#preparePromotion(web),
+      creation: () => this.#prepareCreation(),
+    };
+    const write = await preparations[kind]();
     await cluster.untilQuiet();
     return { cluster, execs: this.#execs, write, isEvidenceComplete: this.#isEvidenceComplete };
   }
@@ -275,15 +316,63 @@ class Drawing {
   }
 
   /** Switches a workload's own policy, which was written by hand or promoted. */
-  #prepareOwnSwitch(name: string, workload: MemoryWorkload): Promise<DrawnWrite> {
+  async #prepareOwnSwitch(name: string, workload: MemoryWorkload): Promise<DrawnWrite> {
+    // `protect WORKLOAD` leaves out a workload with a violation that is not acknowledged.
+    if (this.#random.fraction() < 0.6) await this.#acknowledge();
+    const workloads = [{ namespace: 'shop', kind: workload.kind, name: workload.name }];
+    const ofWorkload = {
+      line: `protect ${workload.kind}/${workload.name} --mode protect`,
+      action: { kind: 'protectWorkloads', workloads, mode: 'protect' } satisfies Action,
+    };
     const isShared =
       this.#cluster.pods().some(({ object }) => object.metadata.name.startsWith('sandbox')) && name === 'own';
-    return Promise.resolve({
+    return {
       lines: [`policy protect ${name}`],
-      ...(!isShared && { workloadLine: `protect ${workload.kind}/${workload.name} --mode protect` }),
+      ...(!isShared && { ofWorkload }),
       actions: [{ kind: 'setMode', namespace: 'shop', name, mode: 'protect' }],
       file: toProtectingFile(this.#cluster.policy(name) ?? expect.fail('no policy')),
-    });
+    };
+  }
+
+  /** Binds a workload to a policy that is already in protect mode. */
+  async #prepareBinding(): Promise<DrawnWrite> {
+    this.#isEvidenceComplete = false;
+    await this.#cluster.apply(toStrictPolicy());
+    const workload = this.#random.pick(this.#workloads);
+    const operand = `${workload.kind}/${workload.name}`;
+    return {
+      lines: [`bind ${operand} strict --yes`],
+      actions: [{ kind: 'bind', namespace: 'shop', name: 'strict', workload: operand }],
+      binding: { workload, policy: 'strict' },
+    };
+  }
+
+  /** Creates the policy that a workload already names, from its proposal. The proposal may lack the entrypoint. */
+  async #preparePromotion(workload: MemoryWorkload): Promise<DrawnWrite> {
+    const cluster = this.#cluster;
+    this.#isEvidenceComplete = false;
+    const name = proposalNameOf(workload);
+    const [entrypoint] = workload.pod.object.spec.containers[0]?.command ?? [];
+    if (this.#random.fraction() < 0.4) await cluster.run(`proposal deny ${name} app ${entrypoint}`);
+    await workload.changeTemplate({ metadata: { labels: { [POLICY_LABEL]: name } } });
+    await cluster.untilQuiet();
+    const options = '--mode protect --deny-drift';
+    const { code, stdout, stderr } = await cluster.tryRun(`export ${name} --proposals ${options}`);
+    expect(code, stderr).toBe(0);
+    return {
+      lines: [`promote ${name} ${options}`],
+      actions: [{ kind: 'promote', namespace: 'shop', name, mode: 'protect' }],
+      file: stdout,
+      isCreation: true,
+      binding: { workload, policy: name },
+    };
+  }
+
+  /** Creates a default policy in protect mode, which at once applies to the pods that name no policy. */
+  #prepareCreation(): DrawnWrite {
+    this.#isEvidenceComplete = false;
+    const file = JSON.stringify(toStrictPolicy({ namespaceDefault: true }));
+    return { lines: [], actions: [], file, isCreation: true };
   }
 
   /** Keeps one workload in monitor mode while the others are protected. The write ends that. */
