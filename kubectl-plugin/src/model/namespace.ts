@@ -3,9 +3,10 @@
 //
 // A violation names a workload itself, but that can be an agent's guess, which only the violation's pod can correct. So
 // code that has the model must ask `workloadOfRecord`. The name in the violation is still used in these places:
-// - The rows and the advice of `violations`, and `policy allow`. They must work without listing the namespace's pods.
-// - The filter `--workload`, if it would have to list those pods for that alone (see violation-filter.ts).
-// - The advice on a stored violation. An exception that names the guessed workload still matches the violation's pod.
+// - The rows of `violations`, and the selection of violations in `policy allow`. They need only the policies, and a list
+//   of all pods can take seconds.
+// - The filter `--workload`, if it would have to list all pods of a namespace (see violation-filter.ts).
+// - The advice on a stored violation, which is computed from the policies.
 import { readController, repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import {
