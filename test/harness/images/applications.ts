@@ -152,8 +152,8 @@ while True:
         client.sendall(f"HTTP/1.0 200 OK\\r\\n\\r\\n{greeting}".encode())
 `,
     },
-    // Importing a module stores its byte code.
-    run: 'python3 -c "import socket, sqlite3"',
+    // Importing a module stores its byte code. Under emulation, compiling it at each start would take half a minute.
+    run: 'python3 -c "import encodings.idna, http.server, shutil, socket, sqlite3, subprocess"',
     keep: ['usr/bin/python3{,.13}', 'usr/lib/python3.13/**'],
     entrypoint: [],
     command: ['/app/server.py'],
