@@ -53,7 +53,7 @@ spec:
                       self.end_headers()
                       self.wfile.write(f"{text}\n".encode())
 
-              http.server.HTTPServer(("", 8080), Orders).serve_forever()
+              http.server.ThreadingHTTPServer(("", 8080), Orders).serve_forever()
           readinessProbe:
             tcpSocket: { port: 8080 }
             periodSeconds: 2
