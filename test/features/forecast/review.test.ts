@@ -53,6 +53,17 @@ describe('a privileged DaemonSet', () => {
     expect(calico.exec(...SCRIPT)).toBe('denied');
   });
 
+  it('gets the refusal of `bind` if a policy would bind it automatically', async () => {
+    const cluster = await startCluster();
+    await deployCalico(cluster);
+    await cluster.deploy('web');
+    const rules = { defaultRules: { executables: { imageFiles: 'All', drift: 'Deny' } } };
+    for (const name of ['ds-calico', 'deploy-web'])
+      await cluster.apply(toPolicy(name, { mode: 'monitor', binding: { autoBind: true }, ...rules }));
+    await expect(cluster.run('policy protect ds-calico')).rejects.toThrow(`${UNSEEN}: DaemonSet shop/calico`);
+    await cluster.run('policy protect deploy-web');
+  });
+
   it('is not protected by `policy protect --workload` while it is not ready', async () => {
     const cluster = await startMonitoring('cluster');
     await deployCalico(cluster, SCRIPT);

@@ -4,11 +4,12 @@ import { channel } from 'node:diagnostics_channel';
 import { isDeepStrictEqual } from 'node:util';
 import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
-import { hasProtectMode } from '@runtime-enforcer/api/policy/binding';
+import { hasProtectMode, isAutoBound } from '@runtime-enforcer/api/policy/binding';
 import { allRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { exceptionKey } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
-import { toMs } from '../../base/kube-types.ts';
+import { labelsOf, toMs } from '../../base/kube-types.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { POLICIES } from '../../cluster/objects.ts';
 import { type Denial, forecast, forecastPolicy, isNew } from '../../forecast/forecast.ts';
@@ -101,11 +102,23 @@ async function readChanged(changes: Changes, stricter: readonly PolicyChange[]):
       const changed = {
         namespace,
         policies,
-        bindings: bindingsIn.get(name) ?? [],
+        bindings: [...(bindingsIn.get(name) ?? []), ...listAutomaticBindings(namespace, policies)],
         policiesAfter: [...byName.values()],
       };
       return { ...changed, denials: forecastChanges(changed, own) };
     }),
+  );
+}
+
+/** Returns the unlabelled workloads whose next pods a changed policy begins to bind in protect mode, through `autoBind`. */
+function listAutomaticBindings(namespace: Namespace, changes: readonly PolicyChange[]): BindingChange[] {
+  const binders = changes.filter(({ after }) => after.spec.binding.autoBind);
+  return binders.flatMap(({ before, after }) =>
+    namespace.activeWorkloads
+      .filter(({ ref }) => isAutoBound(after, ref))
+      .filter(({ ref }) => !(before && hasProtectMode(before.spec) && isAutoBound(before, ref)))
+      .filter(({ specs }) => !specs.some((pod) => labelsOf(pod).has(POLICY_LABEL)))
+      .map(({ ref }) => ({ namespace: namespace.name, workload: ref, policy: after.metadata.name })),
   );
 }
 
