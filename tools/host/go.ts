@@ -74,13 +74,16 @@ export async function goBuild({ directory, args, kind = 'build', completesModule
   });
 }
 
-/** The fields of `go mod edit -json` that builds need. */
+/** The fields of `go mod download -json` and `go mod edit -json` that builds need. */
 export interface GoModule {
+  /** The directory with the module's sources, which is read-only. */
+  readonly Dir: string;
   /** The Go version in the module's `go` directive. */
   readonly Go: string;
   readonly Replace?: readonly {
     readonly Old: { readonly Path: string };
-    readonly New: { readonly Path: string };
+    /** A replacement by a directory has no version. */
+    readonly New: { readonly Path: string; readonly Version?: string };
   }[];
 }
 
@@ -88,8 +91,8 @@ export interface GoModule {
 export async function goModule(module: string, directory: string): Promise<GoModule> {
   const go = await goToolchain();
   const fetched = await runHostCommand([go, 'mod', 'download', '-json', module], { cwd: directory });
-  const { GoMod: file } = JSON.parse(fetched) as { readonly GoMod: string };
-  return JSON.parse(await runHostCommand([go, 'mod', 'edit', '-json', file])) as GoModule;
+  const { GoMod: file, Dir } = JSON.parse(fetched) as { readonly GoMod: string; readonly Dir: string };
+  return { ...(JSON.parse(await runHostCommand([go, 'mod', 'edit', '-json', file])) as GoModule), Dir };
 }
 
 /** The programs that must be built with cgo. runc enters namespaces in C code, before Go's runtime starts. */

@@ -305,13 +305,12 @@ it('removes what leaves the file of a promoted policy, and what the file never h
   const first = withoutDrift(withoutPath(await run(`${PLUGIN} export deploy-cart`), '/usr/bin/wget'));
   const second = withoutPath(first, '/usr/bin/curl');
   const lists = await watchAllowList(plane.admin.client, 'deploy-cart', async () => {
-    await commit({ 'cart-policy': first });
-    // Argo CD notices the path that the file never had, but its sync cannot remove that path.
-    await expectApplication('shop', { sync: 'OutOfSync' });
-    await expect.poll(async () => await findingsOf('second-owners')).toHaveLength(1);
-    await commit({ 'cart-policy': second });
-    await expectApplication('shop', { sync: 'OutOfSync' });
-    await expect.poll(() => readPolicy(shell, 'deploy-cart')).toBe('monitor /app/server /usr/bin/wget');
+    for (const file of [first, second]) {
+      await commit({ 'cart-policy': file });
+      // Argo CD shows `Synced`, because it ignores a path or a setting that only another field manager owns.
+      await expectApplication('shop');
+    }
+    expect(await readPolicy(shell, 'deploy-cart')).toBe('monitor /app/server /usr/bin/wget');
     expect(await readDrift(shell, 'deploy-cart')).toBe('Deny');
     const [finding] = await findingsOf('second-owners');
     expect(finding?.message).toMatch(/the applied file lacks them: "\/usr\/bin\/wget" in \S*, \S*drift/);

@@ -1,18 +1,22 @@
 // A real Argo CD without images: its repository server and application controller, and Redis, as processes on loopback.
 // It has no API server of its own; tests write Applications, as with `argocd --core`.
 
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { cachedAsset, contentKey } from '../../../tools/host/cache.ts';
-import { unpackCondaProgram } from '../../../tools/host/conda-package.ts';
 import { debianRoot } from '../../../tools/host/debian-root.ts';
+import { goBuild, goModule } from '../../../tools/host/go.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import type { ControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { freePorts } from '../../harness/control-plane/port.ts';
 import { type ServerProcess, startServer } from '../../harness/control-plane/server-process.ts';
 import type { PluginRunner } from '../../harness/plugin/plugin-runner.ts';
 
-const PACKAGE = 'argocd-cli=3.4.3';
+const MODULE = 'github.com/argoproj/argo-cd/v3';
+/** This version is built from source, because the newest one in conda-forge is 3.4.3, which compares in another way. */
+const VERSION = '3.6.7';
+/** The repository server runs this script for each commit, and looks for it in PATH. */
+const VERIFIER = 'git-verify-wrapper.sh';
 const REDIS_LIBRARIES = 'atomic1 c6 cap2 gcc-s1 jemalloc2 lzf1 ssl3t64 stdc++6 systemd0 zstd1'.split(' ');
 const REDIS = {
   kind: 'redis',
@@ -25,9 +29,28 @@ export const DESTINATION = 'test';
 
 /** One program for all parts of Argo CD. `ARGOCD_BINARY_NAME` selects the part. */
 export async function argoCdBinary(): Promise<string> {
-  const make = async (directory: string) => await unpackCondaProgram(PACKAGE, 'argocd', directory);
-  const asset = { kind: 'argocd', key: contentKey([PACKAGE]), title: `${PACKAGE} (from conda-forge)`, make };
+  const title = `Argo CD ${VERSION} (from source, some minutes)`;
+  const asset = { kind: 'argocd', key: contentKey([MODULE, VERSION]), title, make: buildArgoCd };
   return join(await cachedAsset(asset), 'argocd');
+}
+
+async function buildArgoCd(directory: string): Promise<void> {
+  const source = join(directory, 'source');
+  await mkdir(source);
+  const { Go: language, Replace = [], Dir } = await goModule(`${MODULE}@v${VERSION}`, source);
+  await writeFile(join(directory, VERIFIER), await readFile(join(Dir, 'hack', VERIFIER)), { mode: 0o755 });
+  const lines = ['module argocd', `go ${language}`, `require ${MODULE} v${VERSION}`];
+  // Go ignores the `replace` directives of a required module, so they are repeated here. The one that names a directory
+  // is not needed, because that directory is published as a module too.
+  for (const { Old, New } of Replace)
+    if (New.Version !== undefined) lines.push(`replace ${Old.Path} => ${New.Path} ${New.Version}`);
+  await writeFile(join(source, 'go.mod'), `${lines.join('\n')}\n`);
+  // The build is shorter without optimizations. The standard library keeps them, because it does most work at run time.
+  const compiler = ['-gcflags=all=-N -l -dwarf=false', '-gcflags=std=-dwarf=false'];
+  const linker = `-ldflags=-s -w -X ${MODULE}/common.version=${VERSION}`;
+  const args = [...compiler, linker, '-o', join(directory, 'argocd'), `${MODULE}/cmd`];
+  await goBuild({ directory: source, args, completesModule: true });
+  await rm(source, { recursive: true });
 }
 
 /** Runs Debian's Redis with Debian's libraries, on any host. */
@@ -55,7 +78,8 @@ export async function startArgoCd(plane: ControlPlane, shell: PluginRunner): Pro
   await install(plane, shell);
   const [redisPort = 0, repositoryPort = 0, metricsPort = 0, controllerPort = 0] = await freePorts(4);
   const { KUBECONFIG: kubeconfig = '' } = await shell.environment();
-  const path = [dirname(await helmBinary(3)), process.env['PATH']].join(delimiter);
+  const binary = await argoCdBinary();
+  const path = [dirname(binary), dirname(await helmBinary()), process.env['PATH']].join(delimiter);
   const variables = [
     `PATH=${path}`,
     `HOME=${directory}`,
@@ -64,7 +88,6 @@ export async function startArgoCd(plane: ControlPlane, shell: PluginRunner): Pro
     `ARGOCD_ASK_PASS_SOCK=${join(directory, 'ask.sock')}`,
     'ARGOCD_GPG_ENABLED=false',
   ];
-  const binary = await argoCdBinary();
   const start = (name: string, argv: readonly string[]) =>
     startServer(name, argv, join(directory, `${name}.log`));
   const startPart = (name: string, ...args: string[]): ServerProcess =>
@@ -96,6 +119,7 @@ export async function startArgoCd(plane: ControlPlane, shell: PluginRunner): Pro
       '--metrics-address=127.0.0.1',
       `--metrics-port=${metricsPort}`,
       '--disable-tls',
+      '--client-ca-path=',
     ),
     startPart(
       'argocd-application-controller',

@@ -1,5 +1,5 @@
 // `npm test -- git` needs `micromamba`. In a network namespace with only loopback, it runs Argo CD's
-// repository server and application controller from conda-forge's `argocd-cli`, Debian's Redis, and a local
+// repository server and application controller, which it first builds with Go, Debian's Redis, and a local
 // git repository, against a real API server and the controller. Kubelets and the agent are simulated, and the
 // test defines Argo CD's two CRDs without their schemas. After the installation, the webhooks get the
 // controller's local address, which Argo CD is set to ignore.
