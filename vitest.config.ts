@@ -2,7 +2,7 @@ import { defineConfig } from 'vitest/config';
 
 /** These tests replace the clock and the random numbers of their process, so they share it with no other test. */
 const CLUSTER_IN_MEMORY = 'test/{features,harness/memory-cluster}/**/*.test.ts';
-/** Each of these tests needs a process that runs no other test. */
+/** Each of these tests needs a process that runs no other test, or a loader that the others do without. */
 const ISOLATED = [
   // `vi.mock` replaces only a module that is not loaded yet, and affects later tests.
   'agent/src/cluster/init-runs.test.ts',
@@ -10,6 +10,11 @@ const ISOLATED = [
   'agent/src/policies/interrupted-edit.test.ts',
   'kubectl-plugin/src/forecast/readiness.test.ts',
   'agent/src/nri/credential-candidates.test.ts',
+  'kubectl-plugin/src/cluster/compressed-response.test.ts',
+  // Only Vite can load JSX.
+  'kubectl-plugin/src/ui/page/components/workloads.test.ts',
+  // An earlier test file could leave an urgent call pending.
+  'agent/src/base/event-loop.test.ts',
   // Node reads the system's certificate authorities once in a process.
   'lib/kube/src/pooled-config.test.ts',
   // This test makes the next file read of the process fail. In a shared process, that could be a read of another test.
@@ -17,6 +22,8 @@ const ISOLATED = [
   // This test collects everything that the process prints with `console.error`, which includes Node's warnings.
   'test/bench/agents-process.test.ts',
 ];
+/** Node loads the sources itself. Vite's loader would transform each file first, and slow down each use of an import. */
+const NATIVE_IMPORTS = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 
 export default defineConfig({
   test: {
@@ -35,7 +42,10 @@ export default defineConfig({
     isolate: false,
     projects: [
       // The longest of these tests computes for more than a minute on an idle core.
-      { extends: true, test: { name: 'features', include: [CLUSTER_IN_MEMORY], testTimeout: 600_000 } },
+      {
+        extends: true,
+        test: { name: 'features', include: [CLUSTER_IN_MEMORY], testTimeout: 600_000, ...NATIVE_IMPORTS },
+      },
       { extends: true, test: { name: 'isolated', include: ISOLATED, isolate: true } },
       {
         extends: true,
@@ -43,6 +53,7 @@ export default defineConfig({
           name: 'parts',
           include: ['{lib,agent,controller,debugger,kubectl-plugin,test,tools}/**/*.test.ts'],
           exclude: [CLUSTER_IN_MEMORY, ...ISOLATED],
+          ...NATIVE_IMPORTS,
         },
       },
     ],

@@ -1,9 +1,6 @@
 import { setImmediate as immediate } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
-
-// Test files share modules, and an earlier file may have left an urgent call pending.
-vi.resetModules();
-const { nextTurn, pauseBackground, urgently, withoutUrgency } = await import('./event-loop.ts');
+import { nextTurn, pauseBackground, urgently, withoutUrgency } from './event-loop.ts';
 
 describe('nextTurn', () => {
   it('yields to due timers and I/O', async () => {
