@@ -357,6 +357,18 @@ describe('a policy that denies the shells of one workload', () => {
     expect(added).not.toContain('shells=Allow');
   });
 
+  it('gets a further shell command without a list of pods, if no wider policy denies shells', async () => {
+    const { cluster } = await startShop();
+    for (const line of [CREATE, PROTECT]) await cluster.run(line);
+    const paths = new Set<string>();
+    cluster.api.intercept = (_moment, { path }, user) => {
+      if (user === 'alice') paths.add(path);
+    };
+    await cluster.run("policy set deploy-web '*' 'allowedShellCommands+=date'");
+    expect(paths).toContain(`/apis/${API_VERSION}/namespaces/shop/workloadpolicies`);
+    expect(paths).not.toContain('/api/v1/namespaces/shop/pods');
+  });
+
   it('keeps the rules of a debug container away from the application', async () => {
     const { cluster } = await startShop();
     await cluster.run(CREATE);

@@ -2,6 +2,8 @@
 // that workload's shells too.
 import { isDeepStrictEqual } from 'node:util';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
+import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { PODS_AND_OBJECTS, readNamespace } from '../../model/namespace-reader.ts';
@@ -17,12 +19,20 @@ export async function checkWiderShells({ reader, declared, namespaces }: CheckIn
   const warnings: Warning[] = [];
   for (const [name, changes] of Map.groupBy(declared, ({ after }) => after.metadata.namespace)) {
     if (!changes.some(changesShellRules)) continue;
+    const known = namespaces.find((each) => each.namespace.name === name)?.namespace;
+    // Usually no wider policy denies shells. The policies alone show that, and a list of all pods can take seconds.
+    const { policies } = known ?? (await readNamespace(reader, name, { policies: 'optional' }));
+    if (![...policies, ...changes.map(({ after }) => after)].some(mayDenyShellsOfAllPods)) continue;
     const namespace =
-      namespaces.find((each) => each.namespace.name === name)?.namespace ??
-      (await readNamespace(reader, name, { ...PODS_AND_OBJECTS, policies: 'optional' }));
+      known ?? (await readNamespace(reader, name, { ...PODS_AND_OBJECTS, policies: 'optional' }));
     warnings.push(...warnInNamespace(namespace, changes));
   }
   return { warnings };
+}
+
+function mayDenyShellsOfAllPods({ spec }: WorkloadPolicy): boolean {
+  const parts = [spec.defaultRules, ...spec.rulesByContainer.values(), ...(spec.exceptions ?? [])];
+  return spec.binding.allPods === true && parts.some((each) => isEnabled(each?.executables, 'shells'));
 }
 
 function changesShellRules({ before, after }: PolicyChange): boolean {
