@@ -11,6 +11,7 @@ import {
   selectPolicies,
   summarizePolicies,
 } from '@runtime-enforcer/api/policy/applied-policies';
+import { isAutoBound } from '@runtime-enforcer/api/policy/binding';
 import { AFTER_ALL_ENDS, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
@@ -95,10 +96,10 @@ export function forecast(namespace: Namespace, change: Change): Denial[] {
   const starts = new MonitoredStarts(namespace, nowMs);
   const outlook = { namespace, change, before, after: new PolicySet(after, before), nowMs, starts };
   const mayApply =
-    change.rollout !== undefined || after.some(isImplicit) ? () => true : createLabelTest(after);
+    change.rollout !== undefined || after.some(isImplicit) ? () => true : createLabelTest(namespace, after);
   return workloads.flatMap((workload) => {
     if (workload.isExempt || !mayApply(workload)) return [];
-    const bound = listLabels(workload).flatMap((labels) => before.named(labels) ?? []);
+    const bound = listLabels(namespace, workload).flatMap((labels) => before.named(labels) ?? []);
     const intended = intendedPoliciesOf(namespace).get(workload.key);
     const own = [...new Set(intended === undefined ? bound : [...bound, intended])];
     const known = [...listKnownExecs(workload), ...listPromoted(workload, own)];
@@ -128,10 +129,13 @@ const intendedPoliciesOf = oncePerObject(({ policies }: Namespace) => {
 });
 
 /** Returns a test whether the pods of a workload may name one of these policies in their label. */
-function createLabelTest(policies: readonly WorkloadPolicy[]): (workload: Workload) => boolean {
+function createLabelTest(
+  namespace: Namespace,
+  policies: readonly WorkloadPolicy[],
+): (workload: Workload) => boolean {
   const names = new Set(policies.map(({ metadata }) => metadata.name));
   return (workload) => {
-    const labels = listLabels(workload);
+    const labels = listLabels(namespace, workload);
     return labels.length === 0 || labels.some((each) => names.has(each.get(POLICY_LABEL) ?? ''));
   };
 }
@@ -227,9 +231,9 @@ interface Outlook {
 
 /** Returns one denial for each policy that does not allow the exec in some pod of the workload. */
 function findDenials(outlook: Outlook, workload: Workload, known: KnownExec): Denial[] {
-  const { change, before, after, nowMs } = outlook;
+  const { namespace, change, before, after, nowMs } = outlook;
   const byPolicy = new Map<WorkloadPolicy, Denial>();
-  for (const labels of listLabels(workload, known)) {
+  for (const labels of listLabels(namespace, workload, known)) {
     const labelsAfter = change.rollout ? toNextLabels(workload, change.rollout) : labels;
     for (const atMs of after.hasEnds ? [nowMs, AFTER_ALL_ENDS] : [nowMs]) {
       for (const { policy, rules } of after.select(known, labelsAfter, atMs)) {
@@ -250,7 +254,7 @@ function findDenials(outlook: Outlook, workload: Workload, known: KnownExec): De
         const other = byPolicy.get(policy);
         if (other && BEGINNINGS.indexOf(other.begins) <= BEGINNINGS.indexOf(begins)) continue;
         const sequel = findSequel(outlook, workload, known);
-        const role = findRole(outlook.namespace, workload, known, sequel);
+        const role = findRole(namespace, workload, known, sequel);
         byPolicy.set(policy, {
           ...known,
           ...violation,
@@ -285,11 +289,11 @@ function findSequel(outlook: Outlook, workload: Workload, known: KnownExec): Seq
 
 /** Returns when the latest pod was created whose start would have shown the exec as a violation, or 0 if none would. */
 function findMonitoredStart(
-  { before, nowMs, starts }: Outlook,
+  { namespace, before, nowMs, starts }: Outlook,
   workload: Workload,
   known: KnownExec,
 ): number {
-  const [first = [], ...others] = listLabels(workload, known).map((labels) =>
+  const [first = [], ...others] = listLabels(namespace, workload, known).map((labels) =>
     before
       .select(known, labels, nowMs)
       .filter(({ policy, rules }) => findViolation(known, policy, rules) !== undefined)
@@ -450,12 +454,22 @@ const labelsOfSpecs = oncePerObject(({ specs, allSpecs }: Workload): Labels[] =>
   return [...new Map(all.map((labels) => [toLabelKey(labels), labels])).values()];
 });
 
+const autoBindersOf = oncePerObject(({ policies }: Namespace) =>
+  policies.filter(({ spec }) => spec.binding.autoBind),
+);
+
 /**
  * Returns the labels of the workload's template and pods, as far as they select different rules. If no pod spec is
  * known, the labels are inferred from the violation `known`.
  */
-function listLabels(workload: Workload, known?: KnownExec): readonly Labels[] {
+function listLabels(namespace: Namespace, workload: Workload, known?: KnownExec): readonly Labels[] {
   const labels = labelsOfSpecs(workload);
+  // `autoBind` labels only pods. While none runs, as between the Jobs of a CronJob, no pod spec shows that binding.
+  if (workload.pods.length === 0 && workload.template !== undefined && !labels[0]?.has(POLICY_LABEL)) {
+    const binder = autoBindersOf(namespace).find((each) => isAutoBound(each, workload.ref));
+    if (binder !== undefined)
+      return labels.map((each) => new Map(each).set(POLICY_LABEL, binder.metadata.name));
+  }
   if (labels.length > 0 || known?.source !== 'violation') return labels;
   const inferred = new Map([[MODE_LABEL, known.exec.action]]);
   if (isImplicit(known.reporter)) return [inferred];

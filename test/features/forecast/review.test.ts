@@ -268,6 +268,43 @@ describe('an entrypoint', () => {
     },
   );
 
+  it.each([false, true])('of an idle CronJob gets the same review if autoBind is %s', async (autoBind) => {
+    const cluster = await startCluster();
+    const policy = 'cronjob-backup';
+    const executables = { imageFiles: 'All', drift: 'Deny', denied: ['/opt/old'] };
+    await cluster.apply(
+      toPolicy(policy, { mode: 'monitor', binding: { autoBind }, defaultRules: { executables } }),
+    );
+    await cluster.advance('2s');
+    const starting = (path: string) => [{ name: 'app', image: 'backup:1', command: [path] }];
+    const backup = await cluster.deploy('backup', {
+      kind: 'CronJob',
+      containers: starting('/opt/old'),
+      policy,
+    });
+    const changeTemplate = async (template: object) =>
+      await cluster.request({
+        method: 'PATCH',
+        path: '/apis/batch/v1/namespaces/shop/cronjobs/backup',
+        patchType: 'application/merge-patch+json',
+        body: { spec: { jobTemplate: { spec: { template } } } },
+      });
+    const runJob = async (): Promise<void> => {
+      const pod = await backup.trigger();
+      await cluster.advance('1m');
+      await pod.finish();
+    };
+    await runJob();
+    await cluster.run(`policy ack ${policy} --all --reason replaced --wait`);
+    await changeTemplate({ spec: { containers: starting('/opt/new') } });
+    await runJob();
+    // With automatic binding, only the pods have the label.
+    if (autoBind) await changeTemplate({ metadata: { labels: { [POLICY_LABEL]: null } } });
+    await cluster.untilQuiet();
+    expect(await cluster.run(`policy protect ${policy}`)).toContain('/opt/old');
+    await expect(cluster.run(`policy set ${policy} '*' denied+=/opt/new`)).rejects.toThrow(STOPPED);
+  });
+
   it('is forbidden by `policy set` only with --enforce-entrypoints', async () => {
     const cluster = await startMonitoring();
     const web = await cluster.deploy('web', {
