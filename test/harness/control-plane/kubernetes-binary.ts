@@ -93,7 +93,7 @@ async function build(program: string, version: string, directory: string): Promi
 }
 
 /** A go.mod that requires Kubernetes and replaces its staging modules by their releases: v0.36.3 for 1.36.3. */
-export function goModFor(kubernetes: GoModule, version: string): string {
+export function goModFor(kubernetes: Omit<GoModule, 'Dir'>, version: string): string {
   const staging = `v0.${version.replace(/^1\./, '')}`;
   const replacements = (kubernetes.Replace ?? [])
     .filter(({ New }) => New.Path.startsWith('./staging/'))
