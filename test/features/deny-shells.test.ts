@@ -295,6 +295,16 @@ describe('a policy that denies the shells of one workload', () => {
     },
   );
 
+  it('still allows a recorded shell command without an option after an unrelated stricter edit', async () => {
+    const { cluster, web } = await startShop();
+    await cluster.run(CREATE);
+    for (const item of ['tea', 'rice', 'salt']) web.exec(...shell(`echo Ordered ${item}`));
+    await cluster.untilQuiet();
+    await cluster.run("policy set deploy-web '*' denied+=/usr/bin/nc --wait");
+    await cluster.run(ALLOW);
+    expect(web.exec(...shell('echo Ordered milk'))).toBe('allowed');
+  });
+
   it('omits an old injected option from the command with --id, but not the option of a release', async () => {
     const { cluster, web } = await startShop();
     const [injected, released] = ['convert a.jpg -write /tmp/x b.png', 'convert a.jpg -strip b.png'];

@@ -4,16 +4,18 @@ import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { AFTER_ALL_ENDS, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ShellStart } from '../evidence/shell-starts.ts';
 import type { Case } from './case.ts';
-import { hasUnfamiliarOperator } from './possible-injections.ts';
+import { hasOption, hasUnfamiliarOperator } from './possible-injections.ts';
 
 type Place = Pick<Case, 'policy' | 'exec'>;
 
 /**
  * Whether a shell command may be an injection into a command that the policy no longer lists. Only a workload's own
- * policy is checked, because its list changes with each release. There are two cases:
- * - The command has not run since an edit made the policy stricter, as the removal of a shell command does. Its form
- *   proves nothing then, because an injection can add only an option, such as `-T /run/secrets/token` to `curl URL`.
- * - Only an earlier image ran the command, and it has an operator such as `;` or has only ever been denied.
+ * policy is checked, because its list changes with each release.
+ *
+ * A release that removes a shell command leaves two signs: the policy has become stricter, and the image has changed. With
+ * both signs, every command that has not run since then counts. With one sign, such a command counts if it has an operator
+ * such as `;` or has only ever been denied. After a stricter edit it also counts if it has an option, because an injection
+ * can add as little as `-T /run/secrets/token` to `curl URL`.
  */
 export function mayBeOldInjection(all: readonly ShellStart[], place: Place): boolean {
   const { policy, exec } = place;
@@ -23,8 +25,10 @@ export function mayBeOldInjection(all: readonly ShellStart[], place: Place): boo
   const lastMs = Math.max(...starts.map(({ lastSeen }) => Date.parse(lastSeen)));
   // The times of violations are cut to whole seconds, so a command in the second of the edit may have preceded the edit.
   const rulesSince = policy.status?.rulesSince;
-  if (rulesSince !== undefined && lastMs <= Date.parse(rulesSince)) return true;
-  if (lastMs >= findImageSinceMs(place)) return false;
+  const isBeforeEdit = rulesSince !== undefined && lastMs <= Date.parse(rulesSince);
+  const isOfEarlierImage = lastMs < findImageSinceMs(place);
+  if (!isBeforeEdit && !isOfEarlierImage) return false;
+  if (isBeforeEdit && (isOfEarlierImage || starts.some(hasOption))) return true;
   if (starts.every(({ action }) => action === 'protect')) return true;
   const { executables } = rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS);
   return starts.some((start) => hasUnfamiliarOperator(start, executables));

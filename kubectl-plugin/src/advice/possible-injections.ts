@@ -45,6 +45,10 @@ export function hasOperator(exec: RecordedExec): boolean {
   );
 }
 
+export function hasOption(exec: RecordedExec): boolean {
+  return findStructure(exec)?.pieces.some(({ kind }) => kind === 'option') ?? false;
+}
+
 /**
  * Whether a shell command has an operator, and the rules list no command with the same programs, operators and
  * expansions. If `dump a | gzip` is listed, the pipe of `dump a b | gzip` is no sign of an injection.
