@@ -15,8 +15,13 @@ import { collectionPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import { recordOf } from '../base/kube-types.ts';
 import { toWorkloadKey } from './workload.ts';
 
-/** Leaves out the pods that Kubernetes has created for a Deployment, a StatefulSet, a DaemonSet or a Job. */
-const NOT_BUILT_IN = [`!${TEMPLATE_HASH_LABEL}`, '!controller-revision-hash', '!job-name'];
+/** Leaves out the pods that Kubernetes has created for a Deployment, an Argo Rollout, a StatefulSet, a DaemonSet or a Job. */
+const NOT_BUILT_IN = [
+  `!${TEMPLATE_HASH_LABEL}`,
+  '!rollouts-pod-template-hash',
+  '!controller-revision-hash',
+  '!job-name',
+];
 /** Kubernetes shortens the prefix of a generated name to this length, and then adds five random characters. */
 const MAX_PREFIX_CHARACTERS = 58;
 

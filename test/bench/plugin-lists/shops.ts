@@ -1,6 +1,7 @@
 // The cluster of the benchmark. Its objects are created on a real API server, which adds the defaults and the
 // `managedFields` that make up half of a pod. Larger clusters are copies of these objects in memory.
 import { hash, randomBytes, randomInt } from 'node:crypto';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -30,6 +31,7 @@ const REVISIONS = 8;
 const FINISHED_JOBS = 6;
 /** One in this many workloads has violations. */
 const VIOLATING = 4;
+const NAMED_POLICY = { namespace: 'space-0x', name: 'named' };
 const SHOP_NAME = /\b(space|shop)-(\d+)x/g;
 const UID = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g;
 
@@ -110,12 +112,13 @@ async function createWorkload(place: Place, kind: string, name: string): Promise
     );
     for (let run = 0; run < FINISHED_JOBS; run++) {
       const metadata = { name: `${name}-${29_000_000 + run}`, ownerReferences: [cronJob] };
-      podName = await createPod(place, await create(place, 'Job', metadata, job), labels, 'node-2');
+      const podLabels = { ...labels, 'job-name': metadata.name };
+      podName = await createPod(place, await create(place, 'Job', metadata, job), podLabels, 'node-2');
     }
     return podName;
   }
   let owner = await create(place, kind, { name, labels }, specOf(labels));
-  let podLabels: object = labels;
+  let podLabels: object = { ...labels, 'controller-revision-hash': randomBytes(5).toString('hex') };
   const ownerReferences = [owner];
   for (let revision = 0; kind === 'Deployment' && revision < REVISIONS; revision++) {
     const templateHash = randomBytes(5).toString('hex');
@@ -211,7 +214,10 @@ export async function readObjects(client: ApiClient): Promise<StoredObject[]> {
 
 export interface Copies {
   readonly shops: number;
-  /** Whether all shops are in the namespace `space-0x`. Only the policy of the first shop is kept then. */
+  /**
+   * Whether all shops are in the namespace `space-0x`. Only the policy of the first shop is kept then, and every pod names
+   * one further policy, so that the plugin must also look for the pods that a selector misses.
+   */
   readonly isTogether: boolean;
 }
 
@@ -231,8 +237,18 @@ export function copyShops(
         .replaceAll(SHOP_NAME, (_, what: string) => `${what}-${isTogether && what === 'space' ? 0 : shop}x`)
         .replaceAll(UID, (uid) => hash('md5', uid + shop));
       const copy = JSON.parse(renamed) as KubeObject;
-      api.put(objectPath({ resource, namespace: copy.metadata.namespace, name: copy.metadata.name }), copy);
+      const { namespace, name, labels } = copy.metadata;
+      const metadata = { ...copy.metadata, labels: { ...labels, [POLICY_LABEL]: NAMED_POLICY.name } };
+      api.put(
+        objectPath({ resource, namespace, name }),
+        isTogether && resource === PODS ? { ...copy, metadata } : copy,
+      );
     }
+  }
+  if (isTogether) {
+    const spec = { mode: 'protect', defaultRules: { executables: { imageFiles: 'All' } } };
+    const policy = { apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: NAMED_POLICY, spec };
+    api.put(objectPath({ resource: WORKLOAD_POLICIES, ...NAMED_POLICY }), policy);
   }
   return api;
 }
