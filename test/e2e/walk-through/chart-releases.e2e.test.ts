@@ -1,6 +1,7 @@
 // A team takes the example chart through three releases that change its shell commands, and through one rollback, as the
 // guide "Update an image" describes. The team has only `edit` and `runtime-enforcer-policy-writer` in its namespace. A
-// fourth release has unknown commands. A fifth ships its policy with its image, to measure how long requests are denied.
+// fourth release has unknown commands. Before those, one release ships its policy with its image, to measure how long
+// requests are denied.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeAll, expect, it } from 'vitest';
@@ -100,14 +101,13 @@ async function allowRecorded(policy: string, template: string, expected: string)
   const allow = GUIDE.allow.replace('orders', policy);
   await expect.poll(() => type(`${PLUGIN} policy show ${policy} -n shop`), SEEN).toContain(expected);
   const { code, stdout, stderr } = await team.user.command(allow);
-  let printed = stdout + stderr;
+  const printed = stdout + stderr;
   await note(`$ ${allow}\n${printed}`);
-  // The attacks of the earlier releases make the plugin leave out the new commands, and print one command for them.
-  if (code === 3)
-    printed += await type(
-      `${/kubectl runtime-enforcer policy allow .* --id \d.*/.exec(printed)?.[0] ?? 'false'} --wait`,
-    );
-  await chart.addCommands(template, readTemplateLines(printed));
+  // The web server's policy also has the violations of the attacks, which the plugin leaves out.
+  expect(code).toBe(template === 'web' ? 3 : 0);
+  const lines = readTemplateLines(printed);
+  expect(lines).toEqual([expect.stringContaining('echo ')]);
+  await chart.addCommands(template, lines);
 }
 
 beforeAll(async () => {
@@ -131,6 +131,23 @@ it('installs the chart in protect mode', async () => {
   await expectVersion('Ordered', 'Daily report');
   expect(await request('bread;id')).toContain(DENIED);
   await expectNoDroppedProgram();
+});
+
+it('measures how long honest requests are denied if the policy ships with the image', async () => {
+  await chart.addCommands('web', ['- echo Delivered {}{}']);
+  await chart.changeCode('web', 'echo Ordered', 'echo Delivered');
+  for (const command of [GUIDE.upgrade, GUIDE.rollback]) {
+    const answers = await underLoad(() => type(command));
+    const denied = answers.filter(({ honest }) => honest.includes(DENIED));
+    const spanMs = Math.round((denied.at(-1)?.atMs ?? 0) - (denied[0]?.atMs ?? 0));
+    await note(
+      `${command}: ${denied.length} of ${answers.length} honest requests were denied, within ${spanMs} ms`,
+    );
+    if (command === GUIDE.rollback) expect(denied).not.toEqual([]);
+    expect(answers.filter(({ injected }) => injected !== '' && !injected.includes(DENIED))).toEqual([]);
+  }
+  await chart.changeCode('web', 'echo Delivered', 'echo Ordered');
+  await expect.poll(() => request('bread'), SEEN).toBe('Ordered bread\n');
 });
 
 it.each([
@@ -194,21 +211,6 @@ it('records the unknown commands of a fourth release, while the cluster policy k
   expect(await request('milk;id')).toContain(DENIED);
   expect(await runReport()).toContain('Yearly report');
   await expectNoDroppedProgram();
-});
-
-it('measures how long honest requests are denied if the policy ships with the image', async () => {
-  await chart.addCommands('web', ['- echo Delivered {}{}']);
-  await chart.changeCode('web', 'echo Shipped', 'echo Delivered');
-  for (const command of [GUIDE.upgrade, GUIDE.rollback]) {
-    const answers = await underLoad(() => type(command));
-    const denied = answers.filter(({ honest }) => honest.includes(DENIED));
-    const spanMs = Math.round((denied.at(-1)?.atMs ?? 0) - (denied[0]?.atMs ?? 0));
-    await note(
-      `${command}: ${denied.length} of ${answers.length} honest requests were denied, within ${spanMs} ms`,
-    );
-    expect(answers.filter(({ injected }) => injected !== '' && !injected.includes(DENIED))).toEqual([]);
-  }
-  await expect.poll(() => request('bread'), SEEN).toBe('Shipped bread\n');
 });
 
 it('removes the chart with all its policies', async () => {
