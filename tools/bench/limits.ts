@@ -106,9 +106,10 @@ const BARS: Readonly<Record<string, Bar>> = {
   'plugin.large.workloads_ratio': { bound: 'at most', must: 1.5 },
   'plugin.large.violations_ratio': { bound: 'at most', must: 1 },
   'plugin.large.explain_ratio': { bound: 'at most', must: 0.4 },
-  'plugin.together.violations_cpu_s': { bound: 'at most', must: 1 },
-  'plugin.together.page_violations_cpu_s': { bound: 'at most', must: 1 },
-  'plugin.violations_15000_cpu_s': { bound: 'at most', must: 5 },
+  // These three stand for 1, 1 and 5 s on a machine where release 0.10.0 takes 0.46, about 0.75 and 2.9 s.
+  'plugin.together.violations_ratio': { bound: 'at most', must: 2.1 },
+  'plugin.together.page_violations_ratio': { bound: 'at most', must: 1.3 },
+  'plugin.violations_15000_ratio': { bound: 'at most', must: 1.7 },
   'plugin.lists.transfer_mb': { bound: 'at most', must: 1 },
   'plugin.lists.page_round_trips': { bound: 'at most', must: 3 },
   'plugin.lists.neighbours_mb': { bound: 'at most', must: 1 },

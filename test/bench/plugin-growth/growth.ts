@@ -10,8 +10,10 @@ import { EXIT_FINDING } from '../../../kubectl-plugin/src/base/exit-code.ts';
 import type { Frame } from '../../../kubectl-plugin/src/ui/server/views.ts';
 import { bundlePlugin } from '../../../tools/release/plugin/bundle.ts';
 import { cpuSeconds } from '../../harness/host-agent/host-process.ts';
+import { releasedPlugin } from '../../harness/released/released-programs.ts';
+import { UNTAGGED_RELEASES } from '../../harness/released/releases.ts';
 import { serveApi } from '../age/served-api.ts';
-import { createReport, type Measured } from '../figure.ts';
+import { createReport, type Measured, median, type Report } from '../figure.ts';
 import type { PlayedObject } from '../played-objects.ts';
 import { measureChildren } from '../processor-time.ts';
 import { CLUSTER_COMMANDS, FILE_COMMANDS, SCREENS } from './command-lines.ts';
@@ -24,6 +26,8 @@ const GROWTH = 10;
 /** They have 15,012 violations. */
 const MOST_TEAMS = 556;
 const POLL_MS = 50;
+const COMPARED_RELEASE = '0.10.0';
+const COMPARED_RUNS = 3;
 
 /** Processor time in seconds, by the name of the figure. */
 type Times = Map<string, number>;
@@ -54,15 +58,33 @@ export async function benchPluginGrowth(report: (measured: Measured) => void): P
       }
       emit(`${name}.worst_growth`, worstGrowth, 'times');
     }
-    const listViolations = () => measureCommand(scene, 'violations -A');
-    emit(
-      'violations_15000_cpu_s',
-      await withCluster(scene, { teams: MOST_TEAMS, isSpread: false }, listViolations),
-      's',
-    );
+    await compareWithRelease(scene, emit);
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
+}
+
+/** Compares the time for violations with that of an earlier release, because seconds differ much between machines. */
+async function compareWithRelease(scene: Scene, emit: Report): Promise<void> {
+  const release = UNTAGGED_RELEASES.find(({ version }) => version === COMPARED_RELEASE);
+  if (release === undefined) throw new Error(`release ${COMPARED_RELEASE} is not known`);
+  const released = { ...scene, plugin: await releasedPlugin(release) };
+  const compare = async (figure: string, teams: number, measure: (measured: Scene) => Promise<number>) =>
+    await withCluster(scene, { teams, isSpread: false }, async () => {
+      const [before, now]: [number[], number[]] = [[], []];
+      for (let run = 0; run < COMPARED_RUNS; run++) {
+        before.push(await measure(released));
+        now.push(await measure(scene));
+      }
+      emit(`${figure}_ratio`, median(now) / median(before), 'times');
+      return median(now);
+    });
+  const listViolations = (each: Scene) => measureCommand(each, 'violations -A');
+  const showViolations = async (each: Scene) =>
+    (await measurePage(each)).get('page_violations') ?? Number.NaN;
+  await compare('together.violations', USUAL_TEAMS, listViolations);
+  await compare('together.page_violations', USUAL_TEAMS, showViolations);
+  emit('violations_15000_cpu_s', await compare('violations_15000', MOST_TEAMS, listViolations), 's');
 }
 
 async function withCluster<T>(
