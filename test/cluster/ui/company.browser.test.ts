@@ -327,11 +327,11 @@ describe('the list of workloads', () => {
     await page.getByLabel('Select the rows of this page').check();
     await selected(page).getByRole('button', { name: 'Select all 32' }).click();
     await selected(page).getByRole('button', { name: 'Enforce own allow-list of 32 workloads' }).click();
-    await see('24 to change, 8 left out, 0 with nothing to do.', dialog);
-    await see(
-      'protect mode would deny /usr/bin/wkhtmltopdf',
-      dialog.getByRole('group', { name: 'Left out' }),
-    );
+    await see('25 to change, 7 left out, 0 with nothing to do.', dialog);
+    const leftOut = dialog.getByRole('group', { name: 'Left out' });
+    await see('protect mode would deny /usr/bin/wkhtmltopdf', leftOut);
+    // Eight workloads have violations. That of `billing/worker` is only a shell of `kubectl exec`.
+    expect(await leftOut.textContent()).not.toContain('/bin/bash');
     await inspect('plan');
     expect(await get('billing', 'deploy-web')).toHaveProperty('spec.mode', 'monitor');
 
