@@ -26,6 +26,8 @@ import {
 const IDLE_SECONDS = 60;
 /** The wait before a measurement. V8 collects the garbage of a busy period some 30 s later, which must not count. */
 const WARM_UP_MS = 45_000;
+/** A new agent waits this much longer, because V8 may collect the garbage of its start only after the first minute. */
+const FIRST_MINUTE_MS = 25_000;
 /** So many new agents are measured, because single runs vary by more than their distance from a limit. */
 const RUNS = { withoutPolicies: 5, afterCrash: 3, withPolicies: 3 };
 const EDITS = 20;
@@ -154,6 +156,7 @@ async function measureWithoutPolicies(): Promise<void> {
   }
   const agent = await measureReady('ready', 0);
   await agent.connect();
+  await delay(FIRST_MINUTE_MS);
   await measureIdle(agent, 'idle', { workingSet: 'working_set_mib', unreclaimable: 'unreclaimable_mib' });
   await agent.check(0);
   await stop(agent, 'no-policy');

@@ -28,8 +28,8 @@ const BARS: Readonly<Record<string, Bar>> = {
   'age.stored_ratio': { bound: 'at most', must: 1.15 },
   'age.controller_data_ratio': { bound: 'at most', must: 1.15 },
   'age.agent_data_ratio': { bound: 'at most', must: 1.15 },
-  // This limit and that of `node.idle_100` are a tenth above the 0.465 and 1.16 that release 0.11.0 takes.
-  'node.idle': { bound: 'at most', must: 0.512, goal: 0.45 },
+  // This limit and that of `node.idle_100` are a tenth above the 0.399 and 1.16 that release 0.11.0 takes.
+  'node.idle': { bound: 'at most', must: 0.439 },
   'node.idle_20': { bound: 'at most', must: 0.75, goal: 0.6 },
   'node.idle_100': { bound: 'at most', must: 1.276, goal: 0.7 },
   'node.edit': { bound: 'at most', must: 12.5, goal: 5 },
