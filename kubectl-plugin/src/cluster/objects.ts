@@ -50,6 +50,7 @@ import {
 import { kubectl } from '../base/command.ts';
 import { prose } from '../base/prose.ts';
 import { labelsOf, type Node, type Pod, recordOf, type Stored } from '../base/kube-types.ts';
+import { oncePerObject } from '../base/memoize.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { inNamespace, named } from '../output/named.ts';
 import { toHandoverCommand, withFieldsOfApplier } from './applied-fields.ts';
@@ -277,6 +278,9 @@ export function policyOf(object: KubeObject): WorkloadPolicy {
 export function policyOrOutlineOf(object: KubeObject): WorkloadPolicy {
   return withCurrentObservation(readable(object, parseWorkloadPolicy, workloadPolicyStatus, toPolicyOutline));
 }
+
+/** Like {@link policyOrOutlineOf}, for the objects of a list, which a command may ask for once for each workload. */
+export const parsePolicy = oncePerObject(policyOrOutlineOf);
 
 export function clusterPolicyOrOutlineOf(object: KubeObject): ClusterWorkloadPolicy {
   return withCurrentObservation(

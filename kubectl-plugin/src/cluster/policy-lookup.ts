@@ -19,7 +19,7 @@ import {
   listObjects,
   notFound,
   POLICIES,
-  policyOrOutlineOf,
+  parsePolicy,
   storedManagerOf,
 } from './objects.ts';
 import { isClusterPolicyOperand, policyName } from './resource-names.ts';
@@ -115,7 +115,7 @@ export function isOnTrial(policy: KubeObject): boolean {
 
 /** Lists and parses policies. A policy that can be parsed only in part is included too, marked as `unreadable`. */
 export async function listPolicies(client: ApiClient, namespace: string | undefined, selector?: string) {
-  return (await listObjects(client, POLICIES, namespace, selector)).map(policyOrOutlineOf);
+  return (await listObjects(client, POLICIES, namespace, selector)).map(parsePolicy);
 }
 
 /** Lists the copies of a cluster policy, in one namespace or in all. Undefined if the user may not list them. */

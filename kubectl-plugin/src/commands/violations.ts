@@ -14,7 +14,14 @@ import type { Terminal } from '../base/terminal.ts';
 import { findAgents } from '../cluster/agent-standings.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { ignoreForbidden, isMissingKind, listObjects, POLICIES, policyStatusOf } from '../cluster/objects.ts';
+import {
+  ignoreForbidden,
+  isMissingKind,
+  listObjects,
+  POLICIES,
+  policyStatusOf,
+  parsePolicy,
+} from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { inNamespace } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
@@ -26,7 +33,6 @@ import { readViolationFilter, type ViolationFilter } from '../model/violation-fi
 import { describeNextSteps } from './violation-advice.ts';
 import { violationColumns, type ViolationRow } from '../views/violations/violation-table.ts';
 import { findPolicies, listPolicyCopies } from '../cluster/policy-lookup.ts';
-import { parsePolicy } from '../model/namespace-reader.ts';
 
 interface Wanted {
   /** The selectors that limit `--watch` to the policy that the user named, or to the copies of that cluster policy. */

@@ -33,6 +33,7 @@ import {
   POLICIES,
   PROPOSALS,
   type TypedResource,
+  parsePolicy,
 } from '../cluster/objects.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { reportError } from '../base/error-text.ts';
@@ -60,7 +61,7 @@ import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { toAgentFacts } from '../cluster/agent-standings.ts';
 import { findContainerEvents, withGateRefusals } from '../model/container-events.ts';
-import { boundPodSelector, type Namespaces, parsePolicy, toNamespaces } from '../model/namespace-reader.ts';
+import { boundPodSelector, type Namespaces, toNamespaces } from '../model/namespace-reader.ts';
 import { toWorkloadObject } from '../model/workload-object.ts';
 
 const CRDS: TypedResource<CustomResource> = {

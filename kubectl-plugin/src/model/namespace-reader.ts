@@ -20,7 +20,7 @@ import {
   orError,
   PODS,
   POLICIES,
-  policyOrOutlineOf,
+  parsePolicy,
   proposalOf,
   PROPOSALS,
   type TypedResource,
@@ -86,7 +86,6 @@ export interface Namespaces {
 }
 
 // A command can read the same list several times from its ClusterReader, but should parse each object only once.
-export const parsePolicy = oncePerObject(policyOrOutlineOf);
 const parseProposal = oncePerObject(proposalOf);
 
 export async function readNamespace(client: ApiClient, name: string, needs: Needs): Promise<Namespace> {

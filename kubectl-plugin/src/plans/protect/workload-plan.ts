@@ -26,6 +26,7 @@ import {
   withReadStatus,
   withSpec,
   policyOrOutlineOf,
+  parsePolicy,
 } from '../../cluster/objects.ts';
 import { containerNames, parseWorkload, templatePolicy } from '../../cluster/workloads.ts';
 import { counted } from '../../output/named.ts';
@@ -56,7 +57,7 @@ import {
   type StepAction,
 } from '../steps/workload-steps.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { EVERYTHING, readNamespaces, parsePolicy } from '../../model/namespace-reader.ts';
+import { EVERYTHING, readNamespaces } from '../../model/namespace-reader.ts';
 import { type BindingChange, type Changes, type PolicyChange, toSpecChange } from '../changes.ts';
 import { rulesSinceOf } from '../../evidence/observation.ts';
 import { type CheckedWorkload, previewRestarts } from './restart-preview.ts';
