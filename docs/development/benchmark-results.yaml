@@ -4,25 +4,25 @@
 # After you change a value, run `npm run generate`, which rewrites the tables of the manual.
 
 npm run bench -- node:
-  release: 0.11.0
-  node.idle: 0.465
-  node.idle_20: 0.65
-  node.idle_100: 1.16
+  release: 0.12.0
+  node.idle: 0.374
+  node.idle_20: 0.721
+  node.idle_100: 1.13
   node.edit: 12.1
-  node.ready: 2315
-  node.ready_1000: 2505
-  node.ready_after_crash: 1206 # Release 0.10.0 takes 2,916.
-  node.ready_protected: 3825 # Release 0.10.0 takes 4,438.
+  node.ready: 2363
+  node.ready_1000: 2504
+  node.ready_after_crash: 1307 # Release 0.10.0 takes 2,916.
+  node.ready_protected: 3913 # Release 0.10.0 takes 4,438.
   node.first_pod: 27.1
-  node.start: 14.4
+  node.start: 14.2
   node.unreclaimable_mib: 38
   node.working_set_mib: 98
   node.working_set_20_mib: 102
-  node.bare_ready: 304
-  node.bare_working_set_mib: 68
+  node.bare_ready: 305
+  node.bare_working_set_mib: 70
 
 npm run bench -- exec:
-  release: 0.11.0
+  release: 0.12.0
   exec.image_files.3: { '5.10': 318, '6.1': 402, '6.12': 278, '7.3': 319 }
   exec.allowed.3: { '5.10': 1115, '6.1': 1119, '6.12': 879, '7.3': 955 }
   # A denied exec takes about 550 instructions more than a repeated violation in monitor mode, because the eBPF program
@@ -36,7 +36,7 @@ npm run bench -- exec:
   exec.pattern.one.3: { '5.10': 1902, '6.1': 1852, '6.12': 1596, '7.3': 1665 }
   exec.pattern.one.8: { '5.10': 2630, '6.1': 2518, '6.12': 2246, '7.3': 2310 }
   exec.pattern.two.3: { '5.10': 1987, '6.1': 1944, '6.12': 1690, '7.3': 1759 }
-  exec.pattern.two.8: { '5.10': 2721, '6.1': 2623, '6.12': 2355, '7.3': 2419 }
+  exec.pattern.two.8: { '5.10': 2721, '6.1': 2623, '6.12': 2355, '7.3': 2438 }
   exec.pattern.among_1000.3: { '5.10': 1902, '6.1': 1852, '6.12': 1596, '7.3': 1665 }
   exec.pattern.among_1000.8: { '5.10': 2630, '6.1': 2518, '6.12': 2246, '7.3': 2310 }
   exec.conditions.allowed: { '5.10': 1214, '6.1': 1214, '6.12': 976, '7.3': 1052 }
@@ -47,14 +47,14 @@ npm run bench -- exec:
   exec.conditions.probe.strict: { '5.10': 4777, '6.1': 3682, '6.12': 3196, '7.3': 3284 }
   exec.shell_text: { '5.10': 42536, '6.1': 32827, '6.12': 29781, '7.3': 29259 }
   exec.shell_text.strict: { '5.10': 46227, '6.1': 34272, '6.12': 30855, '7.3': 30335 }
-  exec.shell_text.wide: { '5.10': 46378, '6.1': 36669, '6.12': 33623, '7.3': 33101 }
+  exec.shell_text.wide: { '5.10': 46378, '6.1': 36669, '6.12': 33623, '7.3': 33111 }
   exec.policies_2.image_files: { '5.10': 376, '6.1': 460, '6.12': 336, '7.3': 377 }
   exec.policies_3.image_files: { '5.10': 434, '6.1': 518, '6.12': 394, '7.3': 435 }
   exec.policies_2.listed_and_image_files: { '5.10': 1306, '6.1': 1319, '6.12': 1005, '7.3': 1081 }
   exec.policies_3.listed_and_image_files: { '5.10': 1381, '6.1': 1395, '6.12': 1081, '7.3': 1157 }
   exec.policies_2.listed: { '5.10': 1779, '6.1': 1600, '6.12': 1265, '7.3': 1334 }
   exec.policies_3.listed: { '5.10': 2329, '6.1': 1959, '6.12': 1603, '7.3': 1665 }
-  exec.policies_2.listed_and_denied: { '5.10': 1653, '6.1': 1667, '6.12': 1337, '7.3': 1402 }
+  exec.policies_2.listed_and_denied: { '5.10': 1653, '6.1': 1667, '6.12': 1333, '7.3': 1402 }
   exec.policies_3.listed_and_denied: { '5.10': 2075, '6.1': 2091, '6.12': 1737, '7.3': 1799 }
   exec.init_file.3: { '6.12': 4224 }
   exec.shells.3: { '6.12': 1067 }
@@ -125,6 +125,7 @@ npm run bench -- rss:
   rss.idle_mib: 72
   rss.policies_10000_mib: 150
 
+# On a slower AMD EPYC, 0.11.0 and 0.12.0 both miss the limits of `cpu_learning_millicores` and `nri_start_p99_ratio`.
 npm run bench -- agent:
   release: 0.11.0
   agent.edit_to_enforced_p50_ms: 7
@@ -152,19 +153,25 @@ npm run bench -- hold:
   hold.controller_ms: 171
 
 npm run bench -- connect:
-  release: 0.8.0
-  connect.options.first_ms: 686
-  connect.options.again_ms: 236
-  connect.options.start_ms: 61
-  connect.options.records_ms: 17492
-  connect.most_services.first_ms: 596
-  connect.most_services.again_ms: 972
-  connect.most_services.start_ms: 480
-  connect.most_services.records_ms: 5696
-  connect.candidates.first_ms: 802
-  connect.candidates.again_ms: 1166
-  connect.candidates.start_ms: 654
-  connect.candidates.records_ms: 13031
+  release: 0.12.0
+  connect.options.first_ms: 684
+  connect.options.again_ms: 375
+  connect.options.start_ms: 60.4
+  connect.options.records_ms: 20940
+  connect.most_services.first_ms: 712
+  connect.most_services.again_ms: 890
+  connect.most_services.start_ms: 378
+  connect.most_services.records_ms: 4767
+  connect.candidates.first_ms: 724
+  connect.candidates.again_ms: 1057
+  connect.candidates.start_ms: 310
+  connect.candidates.records_ms: 11291
+  connect.answer_ms: 808
+  connect.refused: 0
+  connect.services.first_ms: 755
+  connect.services.again_ms: 808
+  connect.services.start_ms: 219
+  connect.services.records_ms: 5060
 
 npm run bench -- age:
   release: 0.6.0
@@ -265,47 +272,54 @@ npm run bench -- cluster-policy:
   cluster_policy.mode_change_s: 12
 
 npm run bench -- plugin:
-  release: 0.2.0
-  plugin.help_ms: 75
-  plugin.list_ms: 178
-  plugin.complete_ms: 158
-  plugin.list_10000_s: 0.94
-  plugin.size_mib: 119 # Measured for release 0.10.0.
-  plugin.baseline_node_ms: 51
-  plugin.baseline_server_ms: 3
+  release: 0.12.0
+  plugin.help_ms: 92.8
+  plugin.list_ms: 197
+  plugin.complete_ms: 162
+  plugin.list_10000_s: 1.28
+  plugin.size_mib: 121
+  plugin.baseline_node_ms: 53.5
+  plugin.baseline_server_ms: 3.14
 
-# Measured with Node.js 26 on two busy cores of an AMD EPYC. Only the ratios repeat on such a machine.
+# Measured with Node.js 26 on two cores of an AMD EPYC.
 npm run bench -- plugin-calls:
-  release: 0.11.0
-  plugin.small.kubectl_cpu_ms: 127
-  plugin.small.workloads_ratio: 2.87
-  plugin.small.violations_ratio: 3.20
-  plugin.small.explain_ratio: 2.93
-  plugin.large.kubectl_cpu_ms: 1727
-  plugin.large.workloads_ratio: 1.13
-  plugin.large.violations_ratio: 0.76
-  plugin.large.explain_ratio: 0.23
+  release: 0.12.0
+  plugin.small.kubectl_cpu_ms: 100
+  plugin.small.workloads_ratio: 3.13
+  plugin.small.violations_ratio: 3.4
+  plugin.small.explain_ratio: 3.05
+  plugin.large.kubectl_cpu_ms: 1343
+  plugin.large.workloads_ratio: 1.14
+  plugin.large.violations_ratio: 0.64
+  plugin.large.explain_ratio: 0.236
 
-# Medians of three runs on two busy cores. `neighbours_mb` and `worst_growth` were not measured.
+# The ratios to kubectl are medians of five runs.
 npm run bench -- plugin-lists:
   release: 0.12.0
   plugin.lists.pod_kb: 11.4
-  plugin.lists.transfer_mb: 0.83
+  plugin.lists.transfer_mb: 0.832
   plugin.lists.page_round_trips: 1
-  plugin.lists.kubectl_cpu_s: 3.9
-  plugin.lists.cpu_ratio: 0.39
-  plugin.lists.kubectl_memory_mib: 353
-  plugin.lists.memory_ratio: 0.59
+  plugin.lists.kubectl_cpu_s: 3.44
+  plugin.lists.cpu_ratio: 0.326
+  plugin.lists.kubectl_memory_mib: 340
+  plugin.lists.memory_ratio: 0.624
+  plugin.lists.neighbours_mb: 0.232
+  plugin.lists.worst_growth: 8.01
 
 # The three figures of `violations` are for 540, 5,400 and 15,012 violations.
-# Neither `plugin.together.worst_growth` nor `plugin.spread.worst_growth` was above 6.
 npm run bench -- plugin-growth:
-  release: 0.10.0
-  plugin.together.violations_cpu_s: 0.46
-  plugin.together.violations_large_cpu_s: 1.4
-  plugin.violations_15000_cpu_s: 2.9
-  plugin.together.page_overview_cpu_s: 0.73
-  plugin.together.page_overview_large_cpu_s: 4.4
+  release: 0.12.0
+  plugin.together.violations_cpu_s: 1.2
+  plugin.together.violations_large_cpu_s: 3.31
+  plugin.violations_15000_cpu_s: 7.63
+  plugin.together.page_overview_cpu_s: 2.32
+  plugin.together.page_overview_large_cpu_s: 10.4
+  plugin.together.page_violations_cpu_s: 2.33
+  plugin.together.worst_growth: 12.8
+  plugin.spread.worst_growth: 5.4
+  plugin.together.violations_ratio: 1.08
+  plugin.together.page_violations_ratio: 1.18
+  plugin.violations_15000_ratio: 0.966
 
 # `released` is 0.7.0.
 npm run bench -- workloads:
@@ -410,6 +424,12 @@ RUNTIME_ENFORCER_SUITE=failed-upgrades npm test -- faults:
   the new agent runs out of memory: { attempts: 3077, ran: 0, started: 7, unchecked: 0 }
   the new agent never becomes ready: { attempts: 6433, ran: 0, started: 7, unchecked: 0 }
   the new agent is replaced by a second upgrade: { attempts: 1861, ran: 0, started: 5, unchecked: 0 }
+
+# A release ships its policy together with its image. `seconds` lasts from the first to the last denial of an honest request.
+RUNTIME_ENFORCER_SUITE=chart-releases npm test -- walk-through:
+  release: 0.12.0
+  helm upgrade: { requests: 40, denied: 0, seconds: 0 }
+  helm rollback: { requests: 19, denied: 18, seconds: 12 }
 
 RUNTIME_ENFORCER_SUITE=slow-stop npm test -- faults:
   release: 0.10.0

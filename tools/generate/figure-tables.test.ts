@@ -40,7 +40,7 @@ it("shows each cost beside that of Kubewarden's product", () => {
 
 it('prints only the figures that have a limit, and marks those that miss it', () => {
   const page = fillBenchmarks('node.idle: 0.4, node.bare_ready: 40, load.policies_per_second: 999');
-  expect(page).toContain('| `node.idle` | 0.4 | 0.512 | 0.3.0 |');
+  expect(page).toContain('| `node.idle` | 0.4 | 0.439 | 0.3.0 |');
   expect(page).toContain('| `load.policies_per_second` | **999** | at least 1,000 |');
   expect(page).not.toContain('bare_ready');
 });
