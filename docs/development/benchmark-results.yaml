@@ -428,8 +428,8 @@ RUNTIME_ENFORCER_SUITE=failed-upgrades npm test -- faults:
 # A release ships its policy together with its image. `seconds` lasts from the first to the last denial of an honest request.
 RUNTIME_ENFORCER_SUITE=chart-releases npm test -- walk-through:
   release: 0.12.0
-  helm upgrade: { requests: 40, denied: 0, seconds: 0 }
-  helm rollback: { requests: 19, denied: 18, seconds: 12 }
+  upgrade of the example chart: { requests: 40, denied: 0, seconds: 0 }
+  rollback of the example chart: { requests: 19, denied: 18, seconds: 12 }
 
 RUNTIME_ENFORCER_SUITE=slow-stop npm test -- faults:
   release: 0.10.0
