@@ -102,6 +102,8 @@ async function main(args: readonly string[]): Promise<number> {
   }
   // Tests start programs from source hundreds of times. The cache halves each start.
   process.env['NODE_COMPILE_CACHE'] ??= join(REPOSITORY, 'node_modules/.cache/compile');
+  // Tests also start helm and promtool hundreds of times. With fewer garbage collections, helm takes a sixth less time.
+  process.env['GOGC'] ??= '400';
   const stages = args.includes(SERIAL_FLAG) ? [[LEVELS]] : STAGES;
   const ended: EndedSuite[] = [];
   for (const stage of stages) ended.push(...(await runStage(stage, selected)));
