@@ -309,17 +309,17 @@ npm run bench -- plugin-lists:
 # The three figures of `violations` are for 540, 5,400 and 15,012 violations.
 npm run bench -- plugin-growth:
   release: 0.12.0
-  plugin.together.violations_cpu_s: 1.2
-  plugin.together.violations_large_cpu_s: 3.31
-  plugin.violations_15000_cpu_s: 7.63
-  plugin.together.page_overview_cpu_s: 2.32
-  plugin.together.page_overview_large_cpu_s: 10.4
-  plugin.together.page_violations_cpu_s: 2.33
-  plugin.together.worst_growth: 12.8
-  plugin.spread.worst_growth: 5.4
-  plugin.together.violations_ratio: 1.08
-  plugin.together.page_violations_ratio: 1.18
-  plugin.violations_15000_ratio: 0.966
+  plugin.together.violations_cpu_s: 1.39
+  plugin.together.violations_large_cpu_s: 4.26
+  plugin.violations_15000_cpu_s: 9.92
+  plugin.together.page_overview_cpu_s: 2.77
+  plugin.together.page_overview_large_cpu_s: 12.9
+  plugin.together.page_violations_cpu_s: 2.78
+  plugin.together.worst_growth: 4.64
+  plugin.spread.worst_growth: 8.9
+  plugin.together.violations_ratio: 0.953
+  plugin.together.page_violations_ratio: 1.1
+  plugin.violations_15000_ratio: 1.07
 
 # `released` is 0.7.0.
 npm run bench -- workloads:
