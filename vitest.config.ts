@@ -2,7 +2,7 @@ import { defineConfig } from 'vitest/config';
 
 /** These tests replace the clock and the random numbers of their process, so they share it with no other test. */
 const CLUSTER_IN_MEMORY = 'test/{features,harness/memory-cluster}/**/*.test.ts';
-/** Each of these tests needs a process that runs no other test, or a loader that the others do without. */
+/** Each of these tests needs a process that runs no other test, or Vite's loader, which the other tests do not use. */
 const ISOLATED = [
   // `vi.mock` replaces only a module that is not loaded yet, and affects later tests.
   'agent/src/cluster/init-runs.test.ts',
@@ -13,7 +13,7 @@ const ISOLATED = [
   'kubectl-plugin/src/cluster/compressed-response.test.ts',
   // Only Vite can load JSX.
   'kubectl-plugin/src/ui/page/components/workloads.test.ts',
-  // An earlier test file could leave an urgent call pending.
+  // In a shared process, an earlier test file could leave a call of `urgently` pending, which would delay this test's work.
   'agent/src/base/event-loop.test.ts',
   // Node reads the system's certificate authorities once in a process.
   'lib/kube/src/pooled-config.test.ts',

@@ -19,7 +19,10 @@ const PROBES = [
   { path: '/healthz', periodMs: 20_000 },
 ] as const;
 const READY_POLL_MS = 200;
-/** After the second message, the first can come 250 ms late, and the agent's work in that time must not count. */
+/**
+ * Either message ends the agent's start. An agent that is not ready at once logs its readiness up to 250 ms late, and its
+ * work in that time must not count.
+ */
 const START_MESSAGE = /"agent (?:is ready|has started, but is not ready yet)"/;
 const EXIT_POLL_MS = 10;
 const READY_TIMEOUT_MS = 40_000;

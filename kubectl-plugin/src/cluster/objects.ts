@@ -279,7 +279,7 @@ export function policyOrOutlineOf(object: KubeObject): WorkloadPolicy {
   return withCurrentObservation(readable(object, parseWorkloadPolicy, workloadPolicyStatus, toPolicyOutline));
 }
 
-/** Like {@link policyOrOutlineOf}, for the objects of a list, which a command may ask for once for each workload. */
+/** Like {@link policyOrOutlineOf}, but parses each object only once, because a command can read a list for each workload. */
 export const parsePolicy = oncePerObject(policyOrOutlineOf);
 
 export function clusterPolicyOrOutlineOf(object: KubeObject): ClusterWorkloadPolicy {

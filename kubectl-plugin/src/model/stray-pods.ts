@@ -16,7 +16,7 @@ import { recordOf } from '../base/kube-types.ts';
 import { toWorkloadKey } from './workload.ts';
 
 /** Leaves out the pods that Kubernetes has created for a Deployment, an Argo Rollout, a StatefulSet, a DaemonSet or a Job. */
-const NOT_BUILT_IN = [
+const NOT_FROM_TEMPLATE = [
   `!${TEMPLATE_HASH_LABEL}`,
   '!rollouts-pod-template-hash',
   '!controller-revision-hash',
@@ -56,7 +56,7 @@ async function findControlled({ client, path, workloads, required }: Search): Pr
   const keys = new Set(workloads.map(toWorkloadKey));
   const { objects } = await listAllPages(client, {
     path,
-    query: { labelSelector: [...NOT_BUILT_IN, ...required].join(',') },
+    query: { labelSelector: [...NOT_FROM_TEMPLATE, ...required].join(',') },
     as: 'PartialObjectMetadataList',
     skipsManagedFields: true,
   });
