@@ -526,7 +526,7 @@ telemetry:
       # global.imageRegistry are ignored.
       repository: otel/opentelemetry-collector-contrib
       # The tag of the collector's image.
-      tag: 0.161.0
+      tag: 0.166.0
       # The digest of the image. If it is set, it takes precedence over the tag.
       digest: ''
       # The pull policy of the image. If it is empty, global.imagePullPolicy applies, or else IfNotPresent.
