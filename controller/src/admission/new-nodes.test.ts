@@ -53,8 +53,11 @@ function createCluster() {
     },
     async start() {
       await join('first', {});
+      // This view shares the watch of nodes. `awaits` also answers before that watch has listed them.
+      const { synced } = watches.view({ resource: NODES, transform: () => undefined });
       watches.start();
-      await expect.poll(() => awaits('first')).toBe(true);
+      await synced;
+      expect(await awaits('first')).toBe(true);
     },
   };
 }
