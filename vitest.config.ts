@@ -1,4 +1,5 @@
 import { defineConfig } from 'vitest/config';
+import { NATIVE_IMPORTS } from './test/harness/runner/vitest-options.ts';
 
 /** These tests replace the clock and the random numbers of their process, so they share it with no other test. */
 const CLUSTER_IN_MEMORY = 'test/{features,harness/memory-cluster}/**/*.test.ts';
@@ -22,8 +23,6 @@ const ISOLATED = [
   // This test collects everything that the process prints with `console.error`, which includes Node's warnings.
   'test/bench/agents-process.test.ts',
 ];
-/** Node loads the sources itself. Vite's loader would transform each file first, and slow down each use of an import. */
-const NATIVE_IMPORTS = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 
 export default defineConfig({
   test: {

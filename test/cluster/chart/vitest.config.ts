@@ -1,16 +1,11 @@
 import { defineConfig } from 'vitest/config';
-import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { WITH_PROGRAMS } from '../../harness/runner/vitest-options.ts';
 
 export default defineConfig({
   test: {
-    root: REPOSITORY,
+    ...WITH_PROGRAMS,
     include: ['test/cluster/chart/**/*.chart.test.ts'],
-    expect: { poll: { timeout: 60_000 } },
-    testTimeout: 300_000,
-    hookTimeout: 300_000,
     // Files that wait for a control plane can overlap with those that run helm.
     maxWorkers: 2,
-    // Saves loading the modules again for each file.
-    isolate: false,
   },
 });

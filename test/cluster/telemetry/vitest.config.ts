@@ -1,12 +1,9 @@
 import { defineConfig } from 'vitest/config';
-import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { WITH_PROGRAMS } from '../../harness/runner/vitest-options.ts';
 
 export default defineConfig({
   test: {
-    root: REPOSITORY,
+    ...WITH_PROGRAMS,
     include: ['test/cluster/telemetry/**/*.telemetry.test.ts'],
-    expect: { poll: { timeout: 60_000 } },
-    testTimeout: 300_000,
-    hookTimeout: 300_000,
   },
 });

@@ -1,15 +1,10 @@
 import { defineConfig } from 'vitest/config';
-import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { WITH_PROGRAMS } from '../../harness/runner/vitest-options.ts';
 
 export default defineConfig({
   test: {
-    root: REPOSITORY,
+    ...WITH_PROGRAMS,
     include: ['{agent,controller,lib,test,tools}/**/*.native.test.ts'],
     exclude: ['**/{node_modules,build}/**'],
-    expect: { poll: { timeout: 60_000 } },
-    testTimeout: 180_000,
-    hookTimeout: 180_000,
-    maxWorkers: 3,
-    isolate: false,
   },
 });
