@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { builtFiles } from '../base/built-files.ts';
 import { runAgent } from '../commands/run.ts';
 import { readRunOptions } from '../options/run-options.ts';
 import { loadNative } from '../kernel/addon.ts';
@@ -18,7 +19,7 @@ import type { SupportedNode } from '../node/kernel-side.ts';
  */
 const directory = process.env['FAKE_NODE'] ?? '';
 const readMs = Number(process.env['FAKE_READ_MS'] ?? 0);
-const native = loadNative();
+const native = loadNative(builtFiles().addon);
 const lockPath = join(directory, 'owner.lock');
 const openedBy = join(directory, 'opened-by');
 
@@ -74,5 +75,5 @@ function fakeFit(): SupportedNode {
   };
 }
 
-process.exitCode = await runAgent(readRunOptions(process.argv.slice(2), process.env), fakeFit);
-process.exit();
+// The program is bundled as a script and not as a module, so top-level `await` is not available.
+void runAgent(readRunOptions(process.argv.slice(2), process.env), fakeFit).then((code) => process.exit(code));

@@ -14,10 +14,9 @@ import { ignoreOutdated } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
-import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { fakeNodeAgent } from '../host-agent/fake-node-agent.ts';
 import { freePorts } from './port.ts';
 
-const PROGRAM = join(REPOSITORY, 'agent/src/testing/fake-node-agent.ts');
 const PROBE_MS = 200;
 const ACCEPT_MS = 1_000;
 
@@ -52,6 +51,7 @@ export async function startAgentKubelet(parts: {
   readonly kubeconfig: string;
 }): Promise<AgentKubelet> {
   const { client, nodeName, namespace, kubeconfig } = parts;
+  const program = await fakeNodeAgent();
   const directory = await mkdtemp(join(shortTmpdir(), 'agent-node-'));
   const runtime = await startFakeRuntime({
     socketPath: join(directory, 'nri.sock'),
@@ -86,7 +86,7 @@ export async function startAgentKubelet(parts: {
       `--metrics-bind-address=127.0.0.1:${pod.ports[1]}`,
     ];
     const env = { FAKE_NODE: directory, NODE_NAME: nodeName, POD_NAME: pod.name, POD_NAMESPACE: namespace };
-    const child = spawn(process.execPath, [PROGRAM, ...args], {
+    const child = spawn(process.execPath, [program, ...args], {
       env: { ...process.env, ...env },
       stdio: ['ignore', 'ignore', 'inherit'],
     });

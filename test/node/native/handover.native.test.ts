@@ -13,13 +13,21 @@ import {
   type FakeRequest,
 } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { previewHandover } from '../node/handover.ts';
-import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { createFakePolicyApi, type FakePolicyApi, policySpec } from '../testing/fake-policy-api.ts';
-import { startFakeRuntime, type FakeRuntime, type FakeRuntimePlugin } from '../testing/fake-runtime.ts';
-import { shortTmpdir } from '../testing/short-tmpdir.ts';
+import { previewHandover } from '@runtime-enforcer/agent/node/handover';
+import type { NriContainer, NriPodSandbox } from '@runtime-enforcer/agent/nri/messages';
+import {
+  createFakePolicyApi,
+  type FakePolicyApi,
+  policySpec,
+} from '@runtime-enforcer/agent/testing/fake-policy-api';
+import {
+  startFakeRuntime,
+  type FakeRuntime,
+  type FakeRuntimePlugin,
+} from '@runtime-enforcer/agent/testing/fake-runtime';
+import { shortTmpdir } from '@runtime-enforcer/agent/testing/short-tmpdir';
+import { fakeNodeAgent } from '../../harness/host-agent/fake-node-agent.ts';
 
-const PROGRAM = join(import.meta.dirname, '../testing/fake-node-agent.ts');
 /** Allows for a process start on a busy machine. */
 const POLL = { timeout: 60_000, interval: 50 };
 const TEST_MS = 300_000;
@@ -128,7 +136,7 @@ async function startAgent(
   };
   const child = spawn(
     process.execPath,
-    [PROGRAM, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)],
+    [await fakeNodeAgent(), ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)],
     {
       env: {
         ...process.env,
