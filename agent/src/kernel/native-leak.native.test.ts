@@ -1,4 +1,4 @@
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync, readlinkSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
@@ -24,8 +24,16 @@ const native = loadNative();
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
 
-function descriptors(): number {
-  return readdirSync('/proc/self/fd').length;
+/** Returns the number and the target of each open descriptor. */
+function descriptors(): ReadonlySet<string> {
+  // The list has the descriptor of the directory itself, which is closed by now.
+  const paths = readdirSync('/proc/self/fd').map((name) => `/proc/self/fd/${name}`);
+  return new Set(paths.filter((path) => existsSync(path)).map((path) => `${path} ${readlinkSync(path)}`));
+}
+
+/** Comparing counts would fail, because the descriptors of earlier test files can be closed at any time. */
+function openedSince(before: ReadonlySet<string>): readonly string[] {
+  return [...descriptors().difference(before)];
 }
 
 async function loadFillAndClose(): Promise<void> {
@@ -76,16 +84,15 @@ test.each([
   for (let i = 0; i < rounds / 5; i++) await round();
   const [openBefore, rssBefore] = [descriptors(), measure()];
   for (let i = 0; i < rounds; i++) await round();
-  const [openAfter, rssAfter] = [descriptors(), measure()];
-  expect(openAfter).toBe(openBefore);
-  expect(rssAfter - rssBefore).toBeLessThan(RSS_GROWTH_MAX_BYTES);
+  expect(openedSince(openBefore)).toEqual([]);
+  expect(measure() - rssBefore).toBeLessThan(RSS_GROWTH_MAX_BYTES);
 });
 
 test('failures leave no descriptor behind', () => {
   failInEveryWay();
   const before = descriptors();
   for (let round = 0; round < 50; round++) failInEveryWay();
-  expect(descriptors()).toBe(before);
+  expect(openedSince(before)).toEqual([]);
 });
 
 test('garbage collection closes an unreferenced object', async () => {
@@ -93,10 +100,10 @@ test('garbage collection closes an unreferenced object', async () => {
   await new Promise((resolve) => setImmediate(resolve));
   const before = descriptors();
   for (let round = 0; round < 20; round++) native.load(RECORDS_OBJECT, { programs: [] });
-  expect(descriptors()).toBeGreaterThan(before);
-  for (let round = 0; round < 20 && descriptors() > before; round++) {
+  expect(openedSince(before)).not.toEqual([]);
+  for (let round = 0; round < 20 && openedSince(before).length > 0; round++) {
     collectGarbage();
     await new Promise((resolve) => setImmediate(resolve));
   }
-  expect(descriptors()).toBe(before);
+  expect(openedSince(before)).toEqual([]);
 });

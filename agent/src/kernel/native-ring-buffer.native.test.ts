@@ -139,10 +139,15 @@ describe('ring buffers', () => {
   test('stop delivers what was taken and leaves the rest for the next reader', async () => {
     const { buffers, end } = watch(500, 0);
     const received: number[] = [];
-    const take = (_: number, batch: RecordBatch): void => void received.push(...numbersIn(batch));
+    // A fast machine would deliver all records between two polls, so the first batch ends the wait.
+    const firstBatch = Promise.withResolvers<void>();
+    const take = (_: number, batch: RecordBatch): void => {
+      received.push(...numbersIn(batch));
+      firstBatch.resolve();
+    };
     const reading = native.startReader(buffers, take, { maxBatch: 10 });
     trigger();
-    await until(() => received.length >= 10);
+    await firstBatch.promise;
     await Promise.all([reading.stop(), reading.stop()]);
     const before = received.length;
     expect(before).toBeLessThan(500);

@@ -26,6 +26,7 @@ import {
   type FakeRuntimePlugin,
 } from '@runtime-enforcer/agent/testing/fake-runtime';
 import { shortTmpdir } from '@runtime-enforcer/agent/testing/short-tmpdir';
+import { freePorts } from '../../harness/control-plane/port.ts';
 import { fakeNodeAgent } from '../../harness/host-agent/fake-node-agent.ts';
 
 /** Allows for a process start on a busy machine. */
@@ -110,21 +111,13 @@ afterEach(async () => {
   expect(failed).toEqual([]);
 });
 
-async function freePort(): Promise<number> {
-  const server = createServer();
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const address = server.address();
-  server.close();
-  return typeof address === 'object' && address !== null ? address.port : 0;
-}
-
 async function startAgent(
   pod: string,
   env: Readonly<Record<string, string>> = {},
   metricsPort?: number,
 ): Promise<Agent> {
-  const [health, metrics] = [await freePort(), metricsPort ?? (await freePort())];
+  const [health = 0, freePort = 0] = await freePorts(2);
+  const metrics = metricsPort ?? freePort;
   const flags = {
     kubeconfig: join(directory, 'kubeconfig'),
     'grpc-mtls-enabled': 'false',
@@ -263,7 +256,7 @@ it('serves its metrics while its start hangs', { timeout: TEST_MS }, async () =>
 });
 
 it('exits without becoming ready if the port of its metrics is taken', { timeout: TEST_MS }, async () => {
-  const port = await freePort();
+  const [port = 0] = await freePorts(1);
   await using other = createServer().listen(port, '127.0.0.1');
   await once(other, 'listening');
   const agent = await startAgent('first', {}, port);
