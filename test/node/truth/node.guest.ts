@@ -15,6 +15,7 @@ import {
   containerOf,
   containerPid,
   type Pod,
+  type PodSpec,
   removePod,
   restartContainer,
   runPod,
@@ -51,6 +52,7 @@ const RELAY_SOCKET = '/run/nri/relay.sock';
 const PROGRAM = `${PROGRAMS_IN_GUEST}/tiny`;
 const READ_COMMANDS = 'exec 3<>/data/commands; while read -r line <&3; do eval "$line"; done';
 const SHOWN_WARNINGS = 12;
+const START_ATTEMPTS = 3;
 
 interface RunningPod {
   readonly pod: Pod;
@@ -122,7 +124,7 @@ const calls: NodeCalls = {
       mounts,
       init: true,
     };
-    const pod = await runPod(cri, { ...spec, containers: [init, container] });
+    const pod = await runLikeKubelet({ ...spec, containers: [init, container] });
     const status = await awaitExit(cri, containerOf(pod, INIT_CONTAINER).id);
     const [startedAt, finishedAt] = [status.startedAt, status.finishedAt].map((ns) => new Date(ns / 1e6));
     return {
@@ -160,6 +162,21 @@ const calls: NodeCalls = {
     return results.map(toOutcome);
   },
 };
+
+/**
+ * Runs a pod, and tries again if the agent refuses it because the policy has not arrived in time. That happens on a
+ * busy machine, because the agent waits for less than a second and relies on the kubelet's next attempt.
+ */
+async function runLikeKubelet(spec: PodSpec): Promise<Pod> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await runPod(cri, spec);
+    } catch (error) {
+      const isLate = String(error).includes('the API server has not returned it');
+      if (!isLate || attempt === START_ATTEMPTS) throw error;
+    }
+  }
+}
 
 function emptyDirsOf(uid: string): string {
   return `/var/lib/kubelet/pods/${uid}/volumes/kubernetes.io~empty-dir`;
