@@ -140,10 +140,10 @@ describe('ring buffers', () => {
     const { buffers, end } = watch(500, 0);
     const received: number[] = [];
     // A fast machine would deliver all records between two polls, so the first batch ends the wait.
-    const firstBatch = Promise.withResolvers<void>();
+    const firstBatch = Promise.withResolvers<undefined>();
     const take = (_: number, batch: RecordBatch): void => {
       received.push(...numbersIn(batch));
-      firstBatch.resolve();
+      firstBatch.resolve(undefined);
     };
     const reading = native.startReader(buffers, take, { maxBatch: 10 });
     trigger();
