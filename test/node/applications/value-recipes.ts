@@ -210,7 +210,8 @@ php maintenance/run.php rebuildLocalisationCache --lang en
 for name in ${toWords(PICTURES)}; do convert-im7.q16 -size 200x100 gradient: "/download/$name"; done
 php maintenance/run.php importImages /download`,
     environment: { LANG: 'C.UTF-8' },
-    entrypoint: ['php', '-S', '127.0.0.1:8124', '-t', '/usr/share/mediawiki'],
+    // On a busy machine, an emulated request can exceed PHP's default limit of 30 s.
+    entrypoint: ['php', '-d', 'max_execution_time=0', '-S', '127.0.0.1:8124', '-t', '/usr/share/mediawiki'],
   },
   ansible: {
     packages: ['ansible-core'],
