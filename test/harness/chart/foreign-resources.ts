@@ -11,11 +11,11 @@ import { runHostCommand } from '../../../tools/host/host-command.ts';
 /** Go modules that contain the third-party CRDs that the product uses. */
 const MODULES = [
   {
-    module: 'github.com/cert-manager/cert-manager@v1.18.2',
-    files: ['crd-certificates.yaml', 'crd-issuers.yaml'].map((name) => join('deploy/crds', name)),
+    module: 'github.com/cert-manager/cert-manager@v1.22.0',
+    files: ['certificates', 'issuers'].map((plural) => join('deploy/crds', `cert-manager.io_${plural}.yaml`)),
   },
   {
-    module: 'github.com/prometheus-operator/prometheus-operator@v0.92.0',
+    module: 'github.com/prometheus-operator/prometheus-operator@v0.96.0',
     files: ['servicemonitors', 'podmonitors', 'prometheusrules', 'alertmanagerconfigs', 'prometheuses'].map(
       (plural) => join('example/prometheus-operator-crd', `monitoring.coreos.com_${plural}.yaml`),
     ),
@@ -50,9 +50,6 @@ export async function foreignResources(): Promise<string> {
 export async function installForeignResources(client: ApiClient): Promise<void> {
   const directory = await foreignResources();
   for (const file of await readdir(directory)) {
-    const definition = parse(await readFile(join(directory, file), 'utf8')) as KubeObject;
-    // The upstream labels contain Helm templates.
-    const { name } = definition.metadata;
-    await createObject(client, { ...definition, metadata: { name } });
+    await createObject(client, parse(await readFile(join(directory, file), 'utf8')) as KubeObject);
   }
 }
