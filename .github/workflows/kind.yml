@@ -27,13 +27,13 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
           cache: false
       - run: go install sigs.k8s.io/kind@latest
-      - uses: azure/setup-kubectl@v4
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-kubectl@v5
+      - uses: azure/setup-helm@v5
       - run: npm run demo:kind
       - name: Repeat the demo
         run: npm run demo:kind

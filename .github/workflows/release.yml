@@ -28,9 +28,9 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory '*'
-      # Later versions of cosign-installer need envsubst.
+      # cosign-installer needs envsubst.
       - run: apt-get update && apt-get install -y --no-install-recommends gettext-base
-      - uses: sigstore/cosign-installer@v4.0.0
+      - uses: sigstore/cosign-installer@v4.1.4
         with:
           cosign-release: v3.0.4
       - shell: bash
