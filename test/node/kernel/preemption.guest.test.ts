@@ -1,4 +1,4 @@
-import { deepStrictEqual, match, ok, strictEqual } from 'node:assert/strict';
+import { deepStrictEqual, fail, match, ok, strictEqual } from 'node:assert/strict';
 import { copyFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { describe, it } from 'node:test';
@@ -24,8 +24,7 @@ const DROPPED = '/tmp/dropped.so';
 /** Where the kernel preempts; where it does not, a tenth shows that nothing is skipped. */
 const FORBIDDEN_EXECS = 24_000;
 const FORBIDDEN_EXECS_UNPREEMPTED = 2_400;
-const STORM_LONGEST_S = 390;
-/** A storm that met no race is run again, up to so often: without a miss nothing is shown. */
+const STORM_LONGEST_S = 540;
 const ROUNDS_UNTIL_MISSED = 4;
 const SKIPPED_ROUND_S = 12;
 const NOISY_LOOPS = 48;
@@ -146,6 +145,19 @@ async function createAnswerSkips({ native }: Kernel, hook: 'check' | 'mmap'): Pr
     previous = now;
     return added;
   };
+}
+
+/**
+ * Repeats a storm until the kernel has skipped a program, because a slow machine can get through one storm without a
+ * skip. Every other storm has real-time priority, because with lazy preemption, only a real-time task interrupts
+ * another task inside the kernel.
+ *
+ * @param runStorm returns the number of skips
+ */
+async function repeatUntilSkipped(runStorm: (options: readonly string[]) => Promise<number>): Promise<void> {
+  for (let round = 0; round < ROUNDS_UNTIL_MISSED; round++)
+    if ((await runStorm(round % 2 === 0 ? ['--fifo', '1'] : [])) > 0) return;
+  fail('the kernel skipped nothing: this run proves nothing');
 }
 
 /** The ordinary load runs for a fixed time, and each attack until it has tried its half of the forbidden calls. */
@@ -280,24 +292,26 @@ describe('forbidden execs beside allowed ones, on one CPU', () => {
         const readSkips = await createAnswerSkips(kernel, 'check');
         for (const mode of ['protect', 'monitor'] as const) {
           await kernel.table.apply(imagePolicy(mode));
-          const before = countViolations();
-          const { of } = await startStorm(place, SKIPPED_ROUND_S, '--cpu', '0', '--fifo', '1', ...loops);
-          const { ran, denied, other: killed } = of(SCRIPT);
-          const reported = Number(countViolations() - before);
-          const skips = readSkips();
-          console.log(
-            `${mode}: skips by answer ${skips.join(' ')}, ${killed} killed, ${reported} reported, ` +
-              `${ran} of ${ran + denied + killed} forbidden interpreters ran`,
-          );
-          deepStrictEqual([of(ALLOWED).denied, of(ALLOWED).other], [0, 0], mode);
-          ok(Math.max(...skips) > 0, 'the kernel skipped nothing: this run proves nothing');
-          if (mode === 'monitor') {
-            deepStrictEqual([denied, killed, reported], [0, 0, ran]);
-          } else {
-            strictEqual(ran, 0);
-            // If no note could be stored, an answer may report the interpreter again before the signal arrives.
-            ok(reported >= denied + killed && reported <= denied + 2 * killed, `${reported} reported`);
-          }
+          await repeatUntilSkipped(async (options) => {
+            const before = countViolations();
+            const { of } = await startStorm(place, SKIPPED_ROUND_S, '--cpu', '0', ...options, ...loops);
+            const { ran, denied, other: killed } = of(SCRIPT);
+            const reported = Number(countViolations() - before);
+            const skips = readSkips();
+            console.log(
+              `${mode}: skips by answer ${skips.join(' ')}, ${killed} killed, ${reported} reported, ` +
+                `${ran} of ${ran + denied + killed} forbidden interpreters ran`,
+            );
+            deepStrictEqual([of(ALLOWED).denied, of(ALLOWED).other], [0, 0], mode);
+            if (mode === 'monitor') {
+              deepStrictEqual([denied, killed, reported], [0, 0, ran]);
+            } else {
+              strictEqual(ran, 0);
+              // If no note could be stored, an answer may report the interpreter again before the signal arrives.
+              ok(reported >= denied + killed && reported <= denied + 2 * killed, `${reported} reported`);
+            }
+            return Math.max(...skips);
+          });
         }
       } finally {
         await bound.unbind();
@@ -315,20 +329,16 @@ describe('forbidden execs beside allowed ones, on one CPU', () => {
       await withPlace(
         kind,
         async (kernel, storm) => {
-          let misses = 0n;
-          for (let round = 0; round < ROUNDS_UNTIL_MISSED && misses === 0n; round++) {
-            // With lazy preemption, only a real-time task interrupts another one inside the kernel.
-            const result = await storm(round % 2 === 0 ? ['--fifo', '1'] : [], SKIPPED_ROUND_S);
-            misses += result.misses;
-            const { forbidden, allowed, caught, recorded } = result;
+          await repeatUntilSkipped(async (options) => {
+            const { forbidden, allowed, misses, caught, recorded } = await storm(options, SKIPPED_ROUND_S);
             console.log(
-              `${forbidden.ran} of ${forbidden.ran + forbidden.denied} passed, ${result.misses} misses, ${caught} caught by a copy`,
+              `${forbidden.ran} of ${forbidden.ran + forbidden.denied} passed, ${misses} misses, ${caught} caught by a copy`,
             );
             ok(forbidden.denied > forbidden.ran, 'more passed than were denied');
             strictEqual(allowed.denied, 0);
             deepStrictEqual(recorded, [FORBIDDEN]);
-          }
-          ok(misses > 0n, 'the kernel skipped nothing: this run proves nothing');
+            return Number(misses);
+          });
           match(kernel.enforcer.attachment.degraded ?? '', /\blsm=|Linux 6\.2 or later/);
         },
         copies,
